@@ -23,7 +23,13 @@ CLEAN = {
                         "/* open(path) */\nint x(void)\n{\n\treturn s->read(1) + ash_read(2);\n}\n",
     "mdm/core/control/control.h": MIT_H % "",
     "mdm/core/control/ctl.c": MIT_C + "void ctl_tick(void)\n{\n}\n",
-    "mdm/core/request/svc.c": MIT_C + '#include "mdm/core/control/control.h"\nvoid *p = ctl_tick;\n',
+    "mdm/core/control/hooks.h": MIT_H % "void drill_hook(void);\n",
+    "mdm/core/control/drills/drills.h": MIT_H % "",
+    "mdm/core/control/drills/drill.c": MIT_C + "void drill_hook(void)\n{\n}\nvoid drill_own(void)\n{\n}\n",
+    "mdm/core/control/ledger/ledger.h": MIT_H % "",
+    "mdm/core/request/svc.c": MIT_C + '#include "mdm/core/control/control.h"\nvoid *p = ctl_tick;\n'
+                              '#include "mdm/core/control/ledger/ledger.h"\nvoid *q = drill_hook;\n',
+    "mdm/core/table.c": MIT_C + '#include "mdm/core/control/drills/drills.h"\nvoid *r = drill_own;\n',
     "sdc/core/sdc.h": MIT_H % "",
     "mdm/core/event.c": MIT_C + 'int x = mdm_event("SDS_DOWN");\n',
     "tests/unit/a.h": MIT_H % "",
@@ -49,6 +55,10 @@ CASES = [
     ("mdm/core/state/a.c", MIT_C + '#include "mdm/core/control/control.h"\n', "higher layer"),
     ("mdm/core/state/a.c", MIT_C + "void y(void)\n{\n\tctl_tick();\n}\n", "uses ctl_tick"),
     ("sds/core/other/a.c", MIT_C, "no layer"),
+    # features
+    ("mdm/core/control/a.c", MIT_C + '#include "mdm/core/control/drills/drills.h"\n', "use the layer's hooks.h"),
+    ("mdm/core/control/ledger/a.c", MIT_C + "void y(void)\n{\n\tdrill_own();\n}\n", "drill_own of the feature drills"),
+    ("mdm/core/request/hooks.h", MIT_H % "void drill_own(void);\n", "does not use drill_own"),
     # calls
     ("sds/core/a.c", MIT_C + "int x(void)\n{\n\treturn open(p, 0);\n}\n", "pure room"),
     ("mdm/core/a.c", MIT_C + "int x(void)\n{\n\treturn time(NULL);\n}\n", "pure room"),

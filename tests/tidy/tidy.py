@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import sys
 
+import features
 import layers
 
 # Room -> prefixes of what it may include besides itself. The first prefix that fits a path is its
@@ -162,8 +163,9 @@ class Tidy:
                 self.check_advice(path, text)
             if path == "docs/reference/codes.md":
                 self.check_events(path, text)
-        for path, text in layers.check(self.files, self.read, strip_c):
-            self.say(path, 0, text)
+        for rules in (layers, features):
+            for path, text in rules.check(self.files, self.read, strip_c):
+                self.say(path, 0, text)
         if with_format:
             self.check_format()
         return self.findings

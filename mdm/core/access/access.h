@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_ACCESS_ACCESS_H
 
 #include "mdm/core/leader/leader.h"
+#include "mdm/core/state/security/access.h"
 #include "mdm/core/state/security/security.h"
 
 #define ACCESS_ACTION_TEXT 96

@@ -8,21 +8,16 @@
 #include "common/base/hash.h"
 #include "common/base/name.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/apply/agents/servers.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/drills/drills.h"
-#include "mdm/core/apply/replication/group_recovery.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/snapshots/vtree.h"
-#include "mdm/core/apply/targets/targets.h"
-#include "mdm/core/apply/tenants/tenants.h"
 #include "mdm/core/apply/terms.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/classes/classes.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/invariants.h"
 #include "mdm/core/state/receipts.h"
-#include "mdm/core/state/security/access.h"
 
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command)
 {

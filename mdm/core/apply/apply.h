@@ -191,4 +191,7 @@ void mdm_reactors_note_ports(struct mdm_state *st, Pb__Sds *sds);
 /* After an SDS was removed or has moved. */
 void mdm_reactors_release_ports(struct mdm_state *st);
 
+/* apply_device.c. Where no PG needs them, its replicas count as never in sync: no witnesses. */
+void mdm_device_distrust(struct mdm_state *st, const Pb__Device *dev);
+
 #endif

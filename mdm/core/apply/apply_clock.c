@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Records cluster time, and moves it together with the deadlines that are measured in it. */
-#include "mdm/core/apply/drills/drills.h"
-#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/state/clock.h"
-#include "mdm/core/state/security/access.h"
-#include "mdm/core/state/security/security.h"
+#include "mdm/core/state/hooks.h"
 
 #define OP(name) PB__CLOCK_OP__CLOCK_##name
 #define UNIX_MAX_MS 253402300799000ll /* the end of the year 9999 */

@@ -5,12 +5,11 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/name.h"
-#include "mdm/core/apply/backups/backups.h"
-#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/snapshots/derived_name.h"
 #include "mdm/core/apply/snapshots/vtree.h"
-#include "mdm/core/apply/targets/targets.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 
 struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force)

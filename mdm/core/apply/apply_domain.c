@@ -5,12 +5,11 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
-#include "mdm/core/apply/backups/backups.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/migration/regroup.h"
 #include "mdm/core/apply/sealing/sealing.h"
-#include "mdm/core/apply/security/security.h"
 #include "mdm/core/apply/snapshots/vtree.h"
-#include "mdm/core/apply/tenants/tenants.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 
 static struct ash_error domain_check(const struct mdm_state *st, const void *body)

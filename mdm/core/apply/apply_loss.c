@@ -10,8 +10,8 @@
 #include "common/base/plural.h"
 #include "common/map/media.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/backups/backups.h"
-#include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/apply/hooks.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/migration/tables.h"
 
 /* The one that was in sync last, of those that remain; -1 = none. @sds: goes with all its devices;

@@ -8,13 +8,9 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/apply/agents/servers.h"
-#include "mdm/core/apply/backups/backups.h"
-#include "mdm/core/apply/drills/drills.h"
-#include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/snapshots/vtree.h"
-#include "mdm/core/apply/targets/targets.h"
 #include "mdm/core/apply/tombstones.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/returned.h"

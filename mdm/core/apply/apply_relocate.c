@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/caches/caches.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/tombstones.h"
 #include "mdm/core/state/addresses.h"

@@ -2,7 +2,7 @@
 /* The replicated part of rollback detection (rollback.h). */
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"

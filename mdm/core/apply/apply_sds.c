@@ -8,10 +8,10 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/drills/drills.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/state/addresses.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/security/data_keys.h"
 
 #define SDS_PORT_DEFAULT 7072
 

@@ -6,15 +6,13 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/name.h"
-#include "mdm/core/apply/agents/agents.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/migration/regroup.h"
-#include "mdm/core/apply/replication/verification.h"
 #include "mdm/core/apply/sealing/sealing.h"
-#include "mdm/core/apply/security/security.h"
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/apply/tombstones.h"
-#include "mdm/core/state/security/security.h"
+#include "mdm/core/state/hooks.h"
 
 #define LEASE_MS 600
 #define LEASE_MS_MIN 100

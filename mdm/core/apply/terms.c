@@ -5,7 +5,7 @@
 
 #include "common/attr/tag.h"
 #include "common/map/replication/verification.h"
-#include "mdm/core/state/tenants/tenants.h"
+#include "mdm/core/state/hooks.h"
 
 #define FAMILY_MAX 3
 

@@ -6,10 +6,10 @@
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
-#include "mdm/core/control/drills/drills.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/sealing/sealing.h"
-#include "mdm/core/state/agents/servers.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sideline.h"
 

@@ -18,7 +18,7 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/control.h"
-#include "mdm/core/control/security/encryption.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/reasons.h"
 
 #define CUT_MS 300     /* for which it has to last; a peer is named when it was silent for 500 ms */

@@ -11,10 +11,10 @@
 #include "common/base/clean.h"
 #include "common/map/map.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/pg_usage.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/control/replication/group_health.h"
 
 #define SIZES_MS 60000	 /* a size is forgotten so long after it has last grown */
 #define FULL_MS 30000	 /* until a copy that returned is tried again where it had no room */

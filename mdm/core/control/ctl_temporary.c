@@ -2,7 +2,6 @@
 /* Keeps the temporary objects of transfers out of the user's way: unseen, and never left behind. */
 #include "common/base/clean.h"
 #include "mdm/core/control/snapshots/snapshots.h"
-#include "mdm/core/control/targets/targets.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/migration/tables.h"
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mdm/core/control/classes/service_levels.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/saturation.h"
 #include "mdm/core/state/reasons.h"

@@ -4,7 +4,7 @@
 #include "common/base/size.h"
 #include "common/map/loss.h"
 #include "mdm/core/control/ledger/ledger.h"
-#include "mdm/core/state/drills/drills.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sites.h"
 

@@ -2,8 +2,7 @@
 #include "mdm/core/leader/absence.h"
 
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/state/agents/servers.h"
-#include "mdm/core/state/drills/drills.h"
+#include "mdm/core/state/hooks.h"
 
 static struct absence of_removal(const struct mdm_state *st, const Pb__CmdRemove *c)
 {

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/iostat/disk_time.h"
+#include "mdm/core/leader/hooks.h"
 #include "mdm/core/leader/leader.h"
 
 #define SWEEP_NS (60000 * SVC_MS)

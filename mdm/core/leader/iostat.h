@@ -4,7 +4,7 @@
 #define ASHLAR_MDM_CORE_IOSTAT_H
 
 #include "common/map/iostat/iostat.h"
-#include "mdm/core/leader/classes/overdraft.h"
+#include "mdm/core/leader/hooks.h"
 #include "proto/mgmt/admin.pb-c.h"
 
 struct mdm_service;

@@ -4,7 +4,8 @@
 #define ASHLAR_MDM_CORE_PRINCIPAL_H
 
 #include "common/base/identity.h"
-#include "mdm/core/state/security/access.h"
+#include "common/base/role.h"
+#include "mdm/core/state/hooks.h"
 
 /* A request needs any one of the rights in its row of the permission table. */
 enum mdm_right {

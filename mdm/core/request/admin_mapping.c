@@ -2,9 +2,11 @@
 /* The leader's part of the commands on mappings. */
 #include <stdio.h>
 
+#include "common/map/classes.h"
 #include "mdm/core/request/admin.h"
-#include "mdm/core/state/classes/classes.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/mapping_probe.h"
 
 #define FENCE_WAIT_MS 1000

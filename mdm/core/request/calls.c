@@ -5,8 +5,8 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/request/hooks.h"
 #include "mdm/core/request/request.h"
-#include "mdm/core/request/tenants/svc_tenant.h"
 
 /* ---------------------------------------------------------------- replies */
 

@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "mdm/core/control/security/data_keys.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/packed_map.h"
 

@@ -7,7 +7,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/apply/snapshots/vtree.h"
-#include "mdm/core/request/tenants/svc_tenant.h"
+#include "mdm/core/request/hooks.h"
 
 #define KIND(name) PB__KIND__KIND_##name
 #define FEW_VTREES 256

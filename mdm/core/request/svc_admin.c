@@ -3,12 +3,11 @@
 #include <string.h>
 
 #include "mdm/core/apply/terms.h"
-#include "mdm/core/control/drills/drills.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/request/admin.h"
-#include "mdm/core/request/agents/svc_agent.h"
+#include "mdm/core/request/hooks.h"
 #include "mdm/core/request/svc_terms.h"
-#include "mdm/core/request/tenants/svc_tenant.h"
 
 /* ---------------------------------------------------------------- answers */
 

@@ -5,10 +5,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/agentless.h"
-#include "mdm/core/control/caches/media_reports.h"
-#include "mdm/core/control/classes/service_levels.h"
-#include "mdm/core/control/drills/drills.h"
-#include "mdm/core/control/estimates/planning.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/latency_reports.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/node_use.h"
@@ -16,8 +13,8 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing/holder_space.h"
 #include "mdm/core/control/sealing/sealing.h"
-#include "mdm/core/control/security/data_keys.h"
 #include "mdm/core/control/snapshots/snapshots.h"
+#include "mdm/core/leader/hooks.h"
 #include "mdm/core/request/request.h"
 
 /* The counters begin anew with each process. */

@@ -13,10 +13,9 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_terms.h"
-#include "mdm/core/state/agents/servers.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/members.h"
-#include "mdm/core/state/security/security.h"
 
 /**
  * struct change

@@ -7,9 +7,10 @@
 #include "common/attr/settings.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/tenants/tenants.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/migration/tables.h"
 
 static const char *name_given(const Pb__Admin *r, int kind)

@@ -5,16 +5,14 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/locate.h"
-#include "mdm/core/control/security/data_keys.h"
-#include "mdm/core/control/security/encryption.h"
+#include "mdm/core/request/hooks.h"
 #include "mdm/core/request/request.h"
-#include "mdm/core/request/targets/svc_targets.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/packed_map.h"
-#include "mdm/core/state/security/security.h"
-#include "mdm/core/state/tenants/tenants.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
 

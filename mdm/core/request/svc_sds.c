@@ -8,13 +8,12 @@
 #include "common/base/address.h"
 #include "common/base/clean.h"
 #include "common/base/gate.h"
-#include "mdm/core/control/agents/servers.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/rollback.h"
-#include "mdm/core/control/security/data_keys.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/packed_map.h"
-#include "mdm/core/state/security/security.h"
 
 #define PROTOCOL_VERSION 1
 #define REGISTER_WAIT_MS 2000 /* longer than it takes to be declared failed */

@@ -2,9 +2,8 @@
 #include "mdm/core/state/invariants.h"
 
 #include "common/base/check.h"
-#include "mdm/core/state/agents/operations.h"
-#include "mdm/core/state/agents/servers.h"
-#include "mdm/core/state/classes/classes.h"
+#include "common/map/agents/operation.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/returned.h"

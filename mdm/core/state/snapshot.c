@@ -7,12 +7,11 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/drills/drills.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/invariants.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/receipts.h"
-#include "mdm/core/state/security/data_keys.h"
 #include "mdm/core/state/snapshots/vtree.h"
 #include "mdm/core/state/state.h"
 

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/security/data_keys.h"
 
 struct mdm_state *mdm_state_new(void)
 {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Service classes: derived fields, admission, and what the leader concludes from I/O reports. */
 #include "drill_desk.h"
-#include "mdm/core/control/classes/service_levels.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/classes/classes.h"
 
 #define ST (w.d.c.st)

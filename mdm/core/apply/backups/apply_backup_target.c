@@ -10,6 +10,11 @@
 #define DELETIONS_MAX 1000
 #define OP ASH_BACKUP_OP
 
+Pb__BackupTarget *mdm_backup_target(const struct mdm_state *st, uint64_t id)
+{
+	return ASH_PB_FIND(mdm_backups(st), targets, id, id);
+}
+
 Pb__Backups *mdm_backups_touch(struct mdm_state *st)
 {
 	if (!st->secrets->backups)

@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_APPLY_BACKUPS_H
 
 #include "common/map/backups/backup.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/replication/replication.h"
 
 MDM_VERB(volume_backup);
@@ -14,11 +15,6 @@ static inline const Pb__Backups *mdm_backups(const struct mdm_state *st)
 	static const Pb__Backups empty = PB__BACKUPS__INIT;
 
 	return st->secrets->backups ? st->secrets->backups : &empty;
-}
-
-static inline Pb__BackupTarget *mdm_backup_target(const struct mdm_state *st, uint64_t id)
-{
-	return ASH_PB_FIND(mdm_backups(st), targets, id, id);
 }
 
 static inline Pb__BackupJob *mdm_backup_job(const struct mdm_state *st, uint64_t policy)
@@ -33,27 +29,11 @@ Pb__Backups *mdm_backups_touch(struct mdm_state *st);
 Pb__BackupTarget *mdm_backup_target_named(const struct mdm_state *st, const char *name);
 /* Records the outcome of a target's own work, and the counts of step->summary. */
 void mdm_backup_target_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupStep *step);
-/* Ends the holds of SDCs that no longer exist. */
-void mdm_backups_drop_holds(struct mdm_state *st);
 /* @error is "" for a success. Returns whether a series of failures begins. */
 bool mdm_backup_settle(const struct mdm_state *st, Pb__BackupTickets *t, uint64_t ticket,
 		       const char *error);
 
 /* ---------------------------------------------------------------- apply_backup_job.c */
-
-/* After a change of the policy with this id, or its removal. */
-void mdm_backups_follow_policy(struct mdm_state *st, uint64_t id);
-/* @vol has joined its policy, is about to leave it, or is about to be deleted. */
-void mdm_backups_add_volume(struct mdm_state *st, const Pb__Volume *vol);
-void mdm_backups_remove_volume(struct mdm_state *st, const Pb__Volume *vol, bool deleted);
-void mdm_backups_note_snapshot(struct mdm_state *st, const Pb__Volume *snap);
-/* A requested backup waits for its snapshots. */
-bool mdm_backup_needs_snapshot(const struct mdm_state *st, uint64_t policy);
-/* @snap is the base of the next increment or is being backed up, and does not expire. */
-bool mdm_backup_holds(const struct mdm_state *st, const Pb__Volume *snap);
-bool mdm_is_backup_reader(const struct mdm_state *st, const Pb__Volume *vol);
-/* After a data loss or an MDM restore. The daemon starts the backups again. */
-void mdm_backups_abort(struct mdm_state *st);
 
 /* ---------------------------------------------------------------- apply_backup_run.c */
 

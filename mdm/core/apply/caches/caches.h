@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_APPLY_CACHES_H
 
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/hooks.h"
 
 #define MDM_CACHES_MAX 64 /* per SDS */
 
@@ -17,10 +18,6 @@ MDM_VERB(media_report);
 void mdm_cache_take_back(struct mdm_state *st, Pb__Sds *sds, Pb__Cache *cache, const char *reason);
 
 /* apply_cache_paths.c. Paths are as last reported, so two disks of an SDS may have the same one. */
-/* The first at @path, or NULL. */
-Pb__Cache *mdm_cache_at(const Pb__Sds *sds, const char *path);
-/* The device that is open at @path, or NULL. */
-const Pb__Device *mdm_device_open_at(const struct mdm_state *st, uint64_t sds, const char *path);
 struct ash_error mdm_cache_find_id(const Pb__Sds *sds, uint64_t id, Pb__Cache **ret_cache);
 /* By @id, or by @path if that is 0. An ambiguous path is refused. */
 struct ash_error mdm_cache_find(const struct mdm_state *st, const Pb__Sds *sds, uint64_t id,
@@ -33,10 +30,6 @@ struct ash_error mdm_cache_check_new_path(const struct mdm_state *st, const Pb__
 					  const Pb__Cache *cache, const char *path);
 /* Records the path in the cache and its shares, without a new order. */
 void mdm_cache_set_path(struct mdm_state *st, uint64_t sds, Pb__Cache *cache, const char *path);
-/* The cache's part of `device move`. The apply function runs while @dev has its former SDS. */
-struct ash_error mdm_cache_check_move(const struct mdm_state *st, const Pb__Device *dev,
-				      const Pb__CmdDeviceMove *c);
-void mdm_cache_apply_move(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceMove *c);
 
 /* apply_cache_shares.c */
 Pb__Cache *mdm_cache_of(const struct mdm_state *st, const Pb__Device *dev);
@@ -58,29 +51,12 @@ void mdm_cache_attach(struct mdm_state *st, const Pb__Cache *cache, Pb__Device *
 void mdm_cache_order(struct mdm_state *st, Pb__Device *dev, Pb__CacheMode mode);
 /* Frees @dev's share, if it has one. */
 void mdm_cache_detach(struct mdm_state *st, Pb__Device *dev);
-/* Completes removals, and hands out the free shares of automatic caches. */
-void mdm_caches_settle(struct mdm_state *st, uint64_t sds_id);
-/* Raises an event unless this failure of the cache is known. */
-void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error);
-
-/* apply_device.c. Where no PG needs them, its replicas count as never in sync: no witnesses. */
-void mdm_device_distrust(struct mdm_state *st, const Pb__Device *dev);
 
 /* apply_cache_damage.c: `cache set --abandon`. */
 struct ash_error mdm_cache_check_abandon(const struct mdm_state *st, const Pb__Cache *cache,
 					 const Pb__CmdCacheSet *c);
 void mdm_cache_apply_abandon(struct mdm_state *st, const Pb__CmdCacheSet *c);
-/* A device that had failed already reports @c: records if its cache's damage begins or ends. */
-void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c);
-/* A salvaged device fails for another reason before it has reported its cache as intact. */
-void mdm_cache_forget_damage(struct mdm_state *st, Pb__Device *dev);
 
-/* apply_media.c. @media may be NULL: unchanged. */
-struct ash_error mdm_check_media(Pb__Media media);
-struct ash_error mdm_check_pool_media(const struct mdm_state *st, const Pb__Pool *pool,
-				      const Pb__PoolMedia *media);
-/* Lets the caches follow a pool's new media type. */
-void mdm_pool_media_stored(struct mdm_state *st, const Pb__PoolMedia *media);
 /* Whether applying @report would change anything. */
 bool mdm_media_report_is_news(const Pb__Device *dev, const Pb__MediaReport *report);
 

@@ -4,17 +4,11 @@
 #define ASHLAR_MDM_CORE_APPLY_CLASSES_H
 
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/state/classes/classes.h"
 #include "mdm/core/state/tenants/tenants.h"
 
 /* ---------------------------------------------------------------- apply_class.c */
-
-/* Passes 0. @field is the input that has @id. */
-struct ash_error mdm_check_class_id(const struct mdm_state *st, const char *field, uint64_t id);
-/* Its unwritten snapshots follow, so that their clones inherit the present class. */
-void mdm_volume_set_class(struct mdm_state *st, Pb__Volume *vol, uint64_t class_id);
-/* For a migration that has reached its target. */
-void mdm_classes_arrive(struct mdm_state *st, const Pb__Migration *m);
 
 /* ---------------------------------------------------------------- class_admit.c */
 
@@ -22,8 +16,6 @@ void mdm_classes_arrive(struct mdm_state *st, const Pb__Migration *m);
 struct ash_error mdm_admit_draft(const struct mdm_state *st, const struct mdm_draft *draft);
 struct ash_error mdm_admit_minimum(const struct mdm_state *st, uint64_t class_id,
 				   uint64_t min_iops);
-struct ash_error mdm_admit_budget(const struct mdm_state *st, const Pb__Pool *pool,
-				  uint64_t budget);
 /* Whether the tenant that sent a command may choose the classes in its draft. 0 always may. */
 struct ash_error mdm_check_class_choice(const struct mdm_state *st, uint64_t sender,
 					const struct mdm_draft *draft);

@@ -6,7 +6,7 @@
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/gate.h"
-#include "mdm/core/state/targets/targets.h"
+#include "mdm/core/state/hooks.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #include "common/base/name.h"
 #include "common/base/switches.h"
 #include "common/map/map.h"
-#include "mdm/core/apply/classes/classes.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/migration/regroup.h"
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/snapshots/vtree.h"

@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_APPLY_GROUP_RECOVERY_H
 
 #include "common/base/name.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/replication/replication.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/replication/group_phase.h"
@@ -15,9 +16,7 @@ static inline bool mdm_groups_have_recovery(const struct mdm_state *st)
 
 /* ---------------------------------------------------------------- apply_group_settle.c */
 
-/* Runs after every command, and brings names, labels and records in line with it. */
-void mdm_groups_settle(struct mdm_state *st, const Pb__Command *cmd);
-/* The same, unconditionally. It needs the feature. */
+/* As mdm_groups_settle(), unconditionally. It needs the feature. */
 void mdm_groups_settle_all(struct mdm_state *st);
 /*
  * Releases a member that no administrator has removed. With the feature, its received snapshots

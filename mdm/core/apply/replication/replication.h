@@ -5,14 +5,13 @@
 
 #include <string.h>
 
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/replication/replication.h"
 
 MDM_VERB(peer);
 MDM_VERB(replication);
 MDM_VERB(sdr);
-
-#define SDR_OP(name) PB__SDR_OP__SDR_##name
 
 /* Appends a copy of @item to a repeated field, and yields the copy. */
 #define MDM_LIST_ADD(message, list, item)                                                          \
@@ -121,9 +120,6 @@ struct ash_error mdm_check_daemon(const struct mdm_state *st, uint64_t sdc);
 /* The volumes that @cut must snapshot, in order; free() them. NULL if there is no such group. */
 uint64_t *mdm_replication_cut_volumes(const struct mdm_state *st, const Pb__ReplicationCut *cut,
 				      size_t *ret_count);
-/* Both replace what an ordinary CmdSnapshot does. */
-struct ash_error mdm_check_replication_cut(const struct mdm_state *st, const Pb__CmdSnapshot *c);
-void mdm_publish_replication_cut(struct mdm_state *st, const Pb__Cut *cut);
 /* One of its snapshots is mapped or secure, so it does not expire. */
 bool mdm_point_is_held(const struct mdm_state *st, const Pb__RecoveryPoint *point);
 /* Deletes the snapshots. Those that are mapped, secure or retained stay, as ordinary ones. */
@@ -133,20 +129,10 @@ void mdm_point_drop_volume(struct mdm_state *st, Pb__RecoveryPoint *point, Pb__P
 void mdm_points_expire(struct mdm_state *st, Pb__ReplicationGroup *g, size_t keep);
 /* Drops references to volumes that are gone, as after a restore of the MDM state. */
 void mdm_group_forget_missing(const struct mdm_state *st, Pb__ReplicationGroup *g);
-/*
- * Cluster time jumps. A jump forward ages the points, because the time may really have passed; one
- * back keeps their age. @confirmed: the SDSs' clocks agree that there was an outage.
- */
-void mdm_replication_move_times(struct mdm_state *st, int64_t offset_ms, bool confirmed);
 void mdm_group_count_cycle(Pb__ReplicationGroup *g, uint64_t link_bytes, uint64_t duration_ms);
 
 /* ---------------------------------------------------------------- apply_replication_guard.c */
 
-/* What replication has against a writable mapping or a revert; and against deletion. */
-struct ash_error mdm_check_replica_writable(const struct mdm_state *st, const Pb__Volume *vol);
-struct ash_error mdm_check_replica_delete(const struct mdm_state *st, const Pb__Volume *vol);
-/* A target may grow ahead of its source, which is the order in which ScaleIO's clients resize. */
-bool mdm_replica_may_grow(const struct mdm_state *st, const Pb__Volume *vol);
 /* The size of @m in the newest point, if it is a target that is larger than that; otherwise 0. */
 uint64_t mdm_replica_source_size(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				 const Pb__ReplicationMember *m);

@@ -4,21 +4,12 @@
 #define ASHLAR_MDM_CORE_APPLY_VERIFICATION_H
 
 #include "common/map/replication/verification.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/replication/replication.h"
 #include "mdm/core/state/gate.h"
 
-static inline bool mdm_has_verification(const struct mdm_state *st)
-{
-	return mdm_gate_enabled(st, ASH_GATE_VERIFICATION);
-}
-
 /* ---------------------------------------------------------------- apply_damage.c */
 
-/*
- * Blocks of @pool may have reverted without a write, so no list of changes shows them. Every
- * command that accepts such a loss must call this: the pool's snapshots stop being bases.
- */
-void mdm_note_loss(struct mdm_state *st, uint64_t pool);
 /* A target keeps its newest point as snapshots, because the next may be worse. */
 void mdm_group_keep_intact_point(struct mdm_state *st, Pb__ReplicationGroup *g);
 /* No present point of the source remains a base. */

@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_APPLY_SECURITY_H
 
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/state/security/security.h"
 
 #define MDM_TOKEN_TTL_MAX_MS (366 * 86400000ull)
@@ -11,11 +12,6 @@
 
 MDM_VERB(security);
 void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c);
-/*
- * The node of @c, which may be NULL, is about to be removed. Deletes its unused tokens. The leader
- * then revokes it, even if it never saw that node.
- */
-void mdm_credential_release(struct mdm_state *st, Pb__Credential *c);
 
 /* apply_token.c */
 /* @hash: a whole hash or an id. NULL if unknown. */

@@ -5,11 +5,10 @@
  */
 #include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/snapshots/contents.h"
-#include "mdm/core/apply/targets/targets.h"
-#include "mdm/core/apply/tenants/tenants.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/migration/tables.h"
 

@@ -8,7 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/migration/tables.h"

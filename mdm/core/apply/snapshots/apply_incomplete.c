@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Volume.incomplete: a transfer sets it, it follows the contents, and an operator clears it. */
-#include "mdm/core/apply/replication/replication.h"
 #include "mdm/core/apply/snapshots/contents.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 
 struct ash_error mdm_check_set_incomplete(const struct mdm_state *st, const Pb__Volume *vol,
 					  Pb__Toggle value)

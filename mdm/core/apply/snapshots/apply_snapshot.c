@@ -5,13 +5,12 @@
 
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
-#include "mdm/core/apply/backups/backups.h"
-#include "mdm/core/apply/classes/classes.h"
-#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/snapshots/contents.h"
 #include "mdm/core/apply/snapshots/derived_name.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 
 #define ORIGIN_MAX 255

@@ -3,8 +3,9 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/backups/backup.h"
 #include "common/map/schedule.h"
-#include "mdm/core/apply/backups/backups.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/gate.h"
 

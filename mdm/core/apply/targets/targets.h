@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_APPLY_TARGETS_H
 
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/replication/replication.h"
 #include "mdm/core/state/targets/targets.h"
 
@@ -35,12 +36,8 @@ const Pb__TargetNode *mdm_target_place(const struct mdm_state *st, const Pb__Pub
 /* Refuses a voluntary move whose fence could not complete. */
 struct ash_error mdm_check_movable(const struct mdm_state *st, const Pb__Publication *target);
 struct ash_error mdm_no_such_target_node(const struct mdm_state *st, uint64_t sdc);
-/* Refuses the commands that would take a published volume or a node away from the MDM's control. */
-struct ash_error mdm_check_target_use(const struct mdm_state *st, const Pb__Command *cmd);
 
 /* apply_publish.c */
-/* Refuses if @volume is part of a publication. */
-struct ash_error mdm_check_unpublished(const struct mdm_state *st, uint64_t volume);
 struct ash_error mdm_not_published(const struct mdm_state *st, uint64_t volume);
 /* Sets uuid and target_name from the system, the protocol and @pub->volume. */
 void mdm_publication_set_identity(const struct mdm_state *st, Pb__Publication *pub);
@@ -48,12 +45,6 @@ void mdm_publication_set_identity(const struct mdm_state *st, Pb__Publication *p
 void mdm_publications_sweep(struct mdm_state *st);
 
 /* apply_publication.c */
-/* Refuses if hosts can use @volume through a publication. */
-struct ash_error mdm_check_suspended(const struct mdm_state *st, uint64_t volume);
-/* Drops an order to clear the reservations, which a new open must not run a second time. */
-void mdm_publication_withdraw_clear(struct mdm_state *st, Pb__Publication *pub);
-/* After an MDM restore: the mappings tell what was suspended or resumed since the backup. */
-void mdm_publications_recover(struct mdm_state *st);
 
 /* apply_host_group.c */
 struct ash_error mdm_no_such_host_group(uint64_t id);

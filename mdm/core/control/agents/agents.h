@@ -7,6 +7,7 @@
 #define ASHLAR_MDM_CORE_CONTROL_AGENTS_H
 
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/agents/agents.h"
 
 /* After this timeout, the previous inventory of an agent is used. */
@@ -136,9 +137,5 @@ struct ash_error host_role_check_installed(struct mdm_service *svc, const Pb__Ag
 
 /* The caller frees it. */
 Pb__AgentStatus *agent_status(struct mdm_service *svc, const Pb__Agent *agent);
-/* The answer to the query "agents". */
-void agents_list(struct mdm_service *svc, Pb__QueryReply *q);
-/* For the status: warnings, and of each accepted server the name and the health of its disks. */
-void agents_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

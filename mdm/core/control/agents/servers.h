@@ -6,6 +6,7 @@
 
 #include "common/base/address.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/agents/servers.h"
 
 /* Owns its servers, which are sorted by id. */
@@ -36,8 +37,6 @@ void census_done(struct census *c);
 struct ash_error census_find(const struct census *c, uint64_t id, const char *name,
 			     const Pb__Server **ret_server);
 bool census_has_members(const Pb__Server *server);
-/* A copy of a process's report with bounded, printable texts. NULL for NULL. */
-Pb__Machine *census_clean_report(const Pb__Machine *report);
 /* "10.0.0.1" of "10.0.0.1:7072", and "fd00::1" of "[fd00::1]:7072". Returns @buf. */
 char *census_host_of(const char *address, char buf[ASH_ADDRESS_TEXT]);
 /* IPv4 becomes v4-mapped. */
@@ -52,9 +51,6 @@ void ctl_servers(struct mdm_service *svc, uint64_t now);
 void servers_forget(struct mdm_service *svc);
 /* False until that MDM has answered this leader. *@ret_report is NULL from an older release. */
 bool servers_mdm_report(struct mdm_service *svc, uint64_t mdm, const Pb__Machine **ret_report);
-/* Sets q->servers. */
-void servers_report(struct mdm_service *svc, Pb__QueryReply *q);
-void servers_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ---------------------------------------------------------------- server_stop.c */
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
-#include "mdm/core/control/caches/media_reports.h"
-
+/* What heartbeats say about media and caches. */
 #include <string.h>
 
 #include "mdm/core/apply/caches/caches.h"
 #include "mdm/core/control/caches/media_health.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/gate.h"
 
 #define PROPOSE_MS 300 /* between two proposals for one device */

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
-#include "mdm/core/control/classes/service_levels.h"
-
+/* Throttling, missed guarantees and active mappings, from the SDSs' I/O reports. Leader only. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "common/base/clean.h"
 #include "common/map/iostat/io_summary.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/classes/classes.h"
 #include "mdm/core/state/reasons.h"
 

@@ -9,6 +9,7 @@
 
 #include "common/map/loss.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/drills/drills.h"
 
 #define DRILL_NOTICE_S 30	      /* for the cluster to detect a fault */
@@ -91,8 +92,6 @@ struct ash_error drill_check_plan(struct mdm_service *svc, const Pb__Drill *d);
  */
 struct ash_error drill_check_cluster(struct mdm_service *svc, uint64_t since_ns);
 struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d);
-/* Fails if the targets may hold more shards of a chunk than it can lose, also of a future one. */
-struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Drill *d);
 /* The longest grace period of the pools that @d hits. */
 uint32_t drill_grace_s(const struct mdm_state *st, const Pb__Drill *d);
 /* Updates @view, whose version is 0 at first. */
@@ -105,8 +104,6 @@ const Pb__MdmMember *drill_lost_member(struct mdm_service *svc);
 bool drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool);
 /* The figures that an outlook needs. */
 Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool);
-/* Fails if the rebuild would not fit, or if writes could get ENOSPC. Needs room_known(). */
-struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
 /* A pool that @d hits, and in which writes are about to get ENOSPC; NULL if there is none. */
 const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d);
 /* A pool in which @cmd needs the space of the targets; NULL if there is none. */
@@ -132,11 +129,7 @@ void drill_measure_sum(struct mdm_service *svc, struct drill_run *r);
 /* The volume with the longest stall since the fault. */
 const char *drill_worst_volume(struct mdm_service *svc, struct drill_run *r);
 
-/* Reports. They do nothing while no drill runs. */
-void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report);
 void drill_take_client_io(struct mdm_service *svc, uint64_t sdc, const Pb__ClientIo *report);
-void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,
-		      const Pb__DeviceStats *now);
 
 /* ---------------------------------------------------------------- drill_fault.c */
 
@@ -159,13 +152,6 @@ void drill_forget(struct mdm_service *svc);
 struct drill_run *drill_current(struct mdm_service *svc);
 /* Begins the phase of the fault, unless it has begun. */
 void drill_begin_fault(struct mdm_service *svc, struct drill_run *r);
-/**
- * drill_give_way() - end the running drill's fault if @cmd needs the space that it takes.
- * @cmd: has passed mdm_check(), and is about to be admitted by the ledger.
- *
- * Return: ASH_E_STATE while @cmd has to wait for the targets.
- */
-struct ash_error drill_give_way(struct mdm_service *svc, const Pb__Command *cmd);
 /* Proposes the working copy. */
 void drill_save(struct mdm_service *svc, struct drill_run *r);
 
@@ -176,13 +162,5 @@ void drill_schedule_tick(struct mdm_service *svc, uint64_t now);
 struct ash_error drill_schedule_check(struct mdm_service *svc, const Pb__DrillSchedule *s);
 
 /* ---------------------------------------------------------------- drill_status.c */
-
-/* Adds a reason for each fault set or site whose SDSs are all down. */
-void drill_tell_units_down(struct mdm_service *svc, Pb__QueryReply *q);
-/* Adds the running drill and the schedules, and marks the reasons that the drill causes. */
-void drill_status(struct mdm_service *svc, Pb__QueryReply *q);
-/* The queries "drills", and "drill" with @id. */
-void drill_history(struct mdm_service *svc, Pb__QueryReply *q);
-struct ash_error drill_report(struct mdm_service *svc, uint64_t id, Pb__QueryReply *q);
 
 #endif

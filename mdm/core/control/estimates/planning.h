@@ -7,12 +7,10 @@
 #define ASHLAR_MDM_CORE_CONTROL_PLANNING_H
 
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 
 /* ---------------------------------------------------------------- space_parts.c */
 
-void space_parts_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);
-/* Divides the used space of each pool of @q, and adds up the parts. */
-void space_parts_report(struct mdm_service *svc, Pb__QueryReply *q);
 void space_parts_forget(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- estimates.c */
@@ -28,9 +26,6 @@ struct ash_error estimate_ask(struct mdm_service *svc, const Pb__Pool *pool,
  * Fails if the pool is gone, or too few of its PGs could be counted.
  */
 struct ash_error estimate_review(struct mdm_service *svc, uint64_t id, Pb__Estimate **ret_estimate);
-void estimate_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);
-/* The orders are valid until the next call of this module. */
-void estimate_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply);
 void estimate_forget(struct mdm_service *svc);
 
 #endif

@@ -9,12 +9,13 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/coverage.h"
+#include "common/map/replication/replication.h"
 #include "common/map/thresholds.h"
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/control/ledger/ledger_admit_int.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/state/gate.h"
-#include "mdm/core/state/replication/replication.h"
+#include "mdm/core/state/hooks.h"
 
 #define SNAPSHOT_PCT 90 /* of the capacity in use: no snapshots beyond */
 

@@ -3,12 +3,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "mdm/core/apply/replication/replication.h"
+#include "common/map/replication/replication.h"
+#include "mdm/core/apply/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/node_use.h"
 #include "mdm/core/control/snapshots/snapshots.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/migration/tables.h"
-#include "mdm/core/state/replication/replication.h"
 
 static const struct ledger_claim nothing;
 

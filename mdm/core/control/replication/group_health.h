@@ -3,6 +3,7 @@
 #ifndef ASHLAR_MDM_CORE_CONTROL_GROUP_HEALTH_H
 #define ASHLAR_MDM_CORE_CONTROL_GROUP_HEALTH_H
 
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/replication/replication.h"
 
 /* An outage that cluster time may not have counted, and when it ended; 0 if there is none. */
@@ -16,8 +17,6 @@ struct ash_error group_health_failover(struct mdm_service *svc, const Pb__Replic
 /* Adds the warnings, and fills in the names of @s that they refer to. */
 void group_health_report(struct mdm_service *svc, Pb__QueryReply *q, const Pb__ReplicationGroup *g,
 			 Pb__GroupStatus *s);
-/* How to free space in a pool in which a source keeps recovery points; otherwise NULL. */
-const char *group_health_room_advice(const struct mdm_state *st, uint64_t pool);
 
 /* A pool or migration table that has unavailable PGs and a volume of @g, or NULL. */
 const Pb__Pool *group_health_unavailable(const struct mdm_state *st, const Pb__ReplicationGroup *g);

@@ -5,6 +5,7 @@
 
 #include "mdm/core/apply/replication/replication.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 
 #define SDR_LEASE_MS 5000 /* without a heartbeat; then another daemon takes over */
 #define SDR_DAEMONS_MAX ASH_PEER_ADDRESSES_MAX
@@ -49,7 +50,5 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 struct ash_error replication_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g);
 /* The obstacle, or why it is late although nothing fails. */
 struct ash_error replication_delay(struct mdm_service *svc, const Pb__ReplicationGroup *g);
-/* Sets q->replication and adds warnings. @detailed: with the snapshots of every point. */
-void replication_report(struct mdm_service *svc, Pb__QueryReply *q, bool detailed);
 
 #endif

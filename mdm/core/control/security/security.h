@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_CONTROL_SECURITY_H
 
 #include "mdm/core/apply/security/security.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/leader/leader.h"
 
 /* Ends confirmed trust phases, and revokes the credentials of removed nodes. */
@@ -12,7 +13,5 @@ void ctl_security(struct mdm_service *svc, uint64_t now);
 size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status);
 /* Records which CA the backup that was just taken depends on. Only the leader can. */
 void ctl_security_backed_up(struct mdm_service *svc);
-/* Warns while a rotation waits, and about the holders and the backup that one left behind. */
-void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

@@ -4,7 +4,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/access/access.h"
-#include "mdm/core/control/drills/drills.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/state/returned.h"

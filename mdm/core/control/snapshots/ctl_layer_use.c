@@ -4,12 +4,12 @@
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "common/map/replication/replication.h"
 #include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/redundancy.h"
-#include "mdm/core/state/replication/replication.h"
 
 #define SKEW_PCT 25 /* of the smallest device, taken by one chunk of all layers of a vtree */
 

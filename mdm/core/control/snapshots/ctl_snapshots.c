@@ -4,7 +4,8 @@
 
 #include "common/base/clean.h"
 #include "common/map/schedule.h"
-#include "mdm/core/control/backups/backups.h"
+#include "mdm/core/apply/hooks.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/state/gate.h"
 

@@ -5,6 +5,7 @@
 
 #include "common/map/targets/floating.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 
 #define FLOATING_WHY_BYTES 300
 
@@ -22,6 +23,5 @@ bool floating_is_held(struct mdm_service *svc, const Pb__FloatingPortal *f);
 /* For a portal that is not held. Return: true if every node that is up has said why it cannot. */
 bool floating_explain(struct mdm_service *svc, const Pb__FloatingPortal *f,
 		      char why[FLOATING_WHY_BYTES]);
-void floating_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

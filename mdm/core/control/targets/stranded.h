@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_CONTROL_STRANDED_H
 
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/state/targets/targets.h"
 
 #define STRANDED_MAX 256
@@ -25,7 +26,6 @@ void stranded_take(struct mdm_service *svc, const Pb__TargetNode *node,
 		   const Pb__HostCensus *census);
 /* Fills @t->stranded. */
 void stranded_describe(struct mdm_service *svc, Pb__Targets *t);
-void stranded_health(struct mdm_service *svc, Pb__QueryReply *q);
 void stranded_forget(struct svc_stranded *s);
 
 #endif

@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_CONTROL_TARGETS_H
 
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/targets/floating.h"
 #include "mdm/core/control/targets/stranded.h"
 #include "mdm/core/state/targets/targets.h"
@@ -54,16 +55,8 @@ void targets_record_clear(struct svc_target_node *record);
 
 void targets_tick(struct mdm_service *svc, uint64_t now);
 void targets_forget(struct mdm_service *svc);
-void targets_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* target_space.c: lends the usage of the pools to @answer, until the next call. */
 void targets_tell_spaces(struct mdm_service *svc, Pb__Targets *answer);
-
-/*
- * ctl_temporary.c: the SDS is down, and its writes can no longer reach an in-sync replica.
- * @known starts empty, and keeps partial answers for further calls on the same state.
- */
-bool fence_sds_is_superseded(const struct mdm_state *st, struct ash_htab *known,
-			     const Pb__Fence *fence, uint64_t id);
 
 #endif

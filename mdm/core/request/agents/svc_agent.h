@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_REQUEST_SVC_AGENT_H
 
 #include "mdm/core/control/agents/agents.h"
+#include "mdm/core/request/hooks.h"
 #include "mdm/core/request/request.h"
 
 /* svc_agent.c */
@@ -14,8 +15,6 @@ struct ash_error admin_agent_resolve(struct mdm_service *svc, const Pb__Admin *r
 
 /* svc_agent_relay.c */
 void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r);
-/* Has the server's agent, if there is one, inspect the disk of a new device or cache. */
-void admin_format_prepare(struct svc_call *call);
 
 /* svc_agent_quorum.c: each tick. */
 void svc_agent_quorum(struct mdm_service *svc, uint64_t now);

@@ -4,13 +4,11 @@
 #define ASHLAR_MDM_CORE_REQUEST_SVC_OPERATION_H
 
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/hooks.h"
 
 /* svc_operation.c */
 void operations_tick(struct mdm_service *svc, uint64_t now);
 void operations_forget(struct mdm_service *svc);
-/* Sets q->operations: @all of them, or the unfinished ones. */
-void operations_report(struct mdm_service *svc, bool all, Pb__QueryReply *q);
-void operations_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* The rest are members of struct mdm_command. */
 

@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_REQUEST_SVC_DRILL_H
 
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/hooks.h"
 
 unsigned admin_drill_rights(const Pb__Command *cmd);
 struct ash_error admin_drill_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
@@ -12,7 +13,5 @@ struct ash_error admin_drill_check(const struct svc_call *call, bool *ret_wait);
 
 void svc_fault_poll(struct mdm_session *s, uint64_t id, const Pb__FaultPoll *r);
 void svc_client_io(struct mdm_session *s, uint64_t id, const Pb__ClientIo *r);
-/* Notes pb.Query.attends. */
-void svc_drill_attended(struct mdm_service *svc, uint64_t drill);
 
 #endif

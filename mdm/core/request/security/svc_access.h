@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_SVC_ACCESS_H
 
 #include "mdm/core/access/access.h"
+#include "mdm/core/request/hooks.h"
 #include "mdm/core/request/request.h"
 
 /* svc_access.c */
@@ -12,7 +13,6 @@ void svc_access_init(struct mdm_service *svc);
 void svc_access_done(struct mdm_service *svc);
 void svc_access_change(struct mdm_session *s, uint64_t id, const Pb__AccessChange *r);
 void svc_access_query(struct mdm_session *s, uint64_t id, const Pb__AccessQuery *r);
-void svc_access_health(struct mdm_service *svc, Pb__QueryReply *q);
 /* A call whose command is a copy of @change, conditional on the user's current state. */
 struct svc_call *svc_access_call(struct mdm_session *s, uint64_t id,
 				 const Pb__AccessChange *change);

@@ -6,7 +6,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/request/admin.h"
-#include "mdm/core/state/tenants/tenants.h"
+#include "mdm/core/state/hooks.h"
 
 #define ANSWER_MS 15000
 

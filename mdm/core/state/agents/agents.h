@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_STATE_AGENTS_H
 
 #include "common/map/agents/agent_roles.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/state.h"
 
 #define MDM_AGENT_CHANGE(op) PB__AGENT_CHANGE__CHANGE_##op
@@ -20,7 +21,6 @@
 
 /* Never NULL. One record may have no key; it keeps the exclusions of forgotten servers. */
 const Pb__Agents *mdm_agents(const struct mdm_state *st);
-Pb__Agent *mdm_agent_named(const struct mdm_state *st, const char *name);
 Pb__Agent *mdm_agent_by_key(const struct mdm_state *st, const uint8_t key[ASH_KEY_BYTES]);
 /* The accepted server that runs the daemon of that role and present name. */
 Pb__Agent *mdm_agent_of_daemon(const struct mdm_state *st, Pb__AgentRole role, const char *name);

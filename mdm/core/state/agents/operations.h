@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "common/map/agents/operation.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/state.h"
 
 #define MDM_OPERATION_OP(op) PB__OPERATION_OP__OPERATION_##op
@@ -14,15 +15,8 @@
 #define MDM_OPERATION_STEPS_MAX 4096
 #define MDM_OPERATION_ACTOR "operation-%" PRIu64 /* the name under which its steps act */
 
-/* Never NULL. */
-const Pb__Operations *mdm_operations(const struct mdm_state *st);
-Pb__Operation *mdm_operation(const struct mdm_state *st, uint64_t id);
-/* The unfinished operation that works on that SDS or device, or NULL. */
-const Pb__Operation *mdm_operation_claiming(const struct mdm_state *st, uint64_t id);
 /* The unfinished operation that has a step on that server, or NULL. */
 const Pb__Operation *mdm_operation_on_server(const struct mdm_state *st, uint64_t server);
-/* The unfinished restart or upgrade, of which there is at most one; or NULL. */
-const Pb__Operation *mdm_operation_rolling(const struct mdm_state *st);
 struct ash_error mdm_check_no_rolling(const struct mdm_state *st);
 /* The hold that @op has taken, or NULL. */
 Pb__Hold *mdm_operation_hold(const struct mdm_state *st, const Pb__Operation *op);

@@ -4,9 +4,9 @@
 #define ASHLAR_MDM_CORE_STATE_DRILLS_H
 
 #include "common/map/drills/drill.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/state.h"
 
-#define MDM_DRILL_STATE(name) PB__DRILL_STATE__DRILL_##name
 #define MDM_DRILL_KIND(name) PB__DRILL_KIND__DRILL_##name
 #define MDM_DRILL_PHASE(name) PB__DRILL_PHASE_KIND__PHASE_##name
 #define MDM_DRILL_OP(name) PB__DRILL_OP__DRILL_##name
@@ -18,15 +18,11 @@
 /* Never NULL. */
 const Pb__Drills *mdm_drills(const struct mdm_state *st);
 /* These return NULL if there is none. */
-Pb__Drill *mdm_drill_running(const struct mdm_state *st);
 Pb__Drill *mdm_drill(const struct mdm_state *st, uint64_t id);
 Pb__DrillSchedule *mdm_drill_schedule(const struct mdm_state *st, const char *name);
-/* For a restored state. */
-bool mdm_drills_valid(const struct mdm_state *st);
 
 /* The kind of object that pb.DrillSpec.target names; KIND_NONE for a site. */
 int mdm_drill_target_kind(Pb__DrillKind kind);
-bool mdm_drill_hits(const Pb__Drill *d, const Pb__Device *dev);
 /* Whether @d takes the whole SDS away. */
 bool mdm_drill_hits_sds(const Pb__Drill *d, uint64_t sds);
 bool mdm_drill_met_failure(const Pb__Drill *d);

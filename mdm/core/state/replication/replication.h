@@ -4,21 +4,16 @@
 #define ASHLAR_MDM_CORE_STATE_REPLICATION_H
 
 #include "common/map/replication/replication.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/state.h"
 
 #define MDM_PEER_TOKEN_TEXT 1024
-
-/* Never NULL: empty until a daemon has been activated. */
-const Pb__Replication *mdm_replication(const struct mdm_state *st);
 
 /* These return NULL if there is none. */
 Pb__Peer *mdm_remote(const struct mdm_state *st, uint64_t id);
 Pb__Peer *mdm_remote_named(const struct mdm_state *st, const char *name);
 Pb__Peer *mdm_remote_of_system(const struct mdm_state *st, const ProtobufCBinaryData *system);
-Pb__ReplicationGroup *mdm_group(const struct mdm_state *st, uint64_t id);
 Pb__ReplicationGroup *mdm_group_named(const struct mdm_state *st, const char *name);
-Pb__ReplicationGroup *mdm_group_of_member(const struct mdm_state *st, uint64_t volume);
-Pb__ReplicationGroup *mdm_group_of_snapshot(const struct mdm_state *st, uint64_t volume);
 
 const char *mdm_group_peer_name(const struct mdm_state *st, const Pb__ReplicationGroup *g);
 /* The newest point of the target, as far as this cluster knows. */

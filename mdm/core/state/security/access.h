@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_ACCESS_H
 
 #include "common/base/role.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/state.h"
 
 #define MDM_USERS_MAX 256
@@ -12,10 +13,7 @@
 #define MDM_SYSLOG_MAX 4
 #define MDM_AUDIT_MAX 10000
 #define MDM_ENDED_SESSIONS_MAX 1024 /* per user; one more ends all of the user's sessions */
-#define MDM_IP_TEXT 48
 
-/* Never NULL. */
-const Pb__Access *mdm_access(const struct mdm_state *st);
 /* For apply only. */
 Pb__Access *mdm_access_modify(struct mdm_state *st);
 
@@ -37,14 +35,10 @@ static inline bool mdm_api_key_has_expired(const Pb__ApiKey *key, uint64_t unix_
 /* May the SDC work without credentials in an enforced cluster? */
 bool mdm_sdc_is_excepted(const struct mdm_state *st, uint64_t sdc);
 bool mdm_session_has_ended(const Pb__User *user, uint64_t session);
-/* For apply only. */
-void mdm_user_end_sessions(Pb__User *user);
 
 /* Sequence number of the newest audit record; 0 if there is none. */
 uint64_t mdm_audit_last(const struct mdm_state *st);
 /* Index of the first audit record after @seq. */
 size_t mdm_audit_after(const struct mdm_state *st, uint64_t seq);
-/* For apply only. Copies @record. */
-void mdm_audit_append(struct mdm_state *st, const Pb__AuditRecord *record);
 
 #endif

@@ -4,26 +4,13 @@
 #define ASHLAR_MDM_CORE_STATE_SECURITY_H
 
 #include "common/base/identity.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/state.h"
-
-static inline Pb__SecurityMode mdm_security_mode(const struct mdm_state *st)
-{
-	return st->system ? st->system->security_mode : PB__SECURITY_MODE__SECURITY_OPEN;
-}
-
-/* Never NULL: empty until `ashlar security enable`. */
-const Pb__Security *mdm_security(const struct mdm_state *st);
 
 /* The CA that certifies holders of @kind in the current phase; NULL if there is none yet. */
 const Pb__Authority *mdm_security_signer(const struct mdm_state *st, enum ash_identity_kind kind);
 
 Pb__Credential *mdm_credential_by_key(const struct mdm_state *st, const uint8_t key[ASH_KEY_BYTES]);
-/* The valid credential of an SDS or SDC, else a revoked one, else NULL. */
-Pb__Credential *mdm_credential_of(const struct mdm_state *st, enum ash_identity_kind kind,
-				  const uint8_t uuid[16]);
-/* The same by name. An SDS or SDC in the map goes by its name there. */
-Pb__Credential *mdm_credential_named(const struct mdm_state *st, enum ash_identity_kind kind,
-				     const char *name);
 /* The holder's MDM, SDS or SDC in the map, or NULL; and its name there or at enrolment. */
 const void *mdm_credential_object(const struct mdm_state *st, const Pb__Credential *c);
 const char *mdm_credential_name(const struct mdm_state *st, const Pb__Credential *c);

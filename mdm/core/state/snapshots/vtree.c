@@ -6,9 +6,9 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/migration/tables.h"
-#include "mdm/core/state/targets/targets.h"
 
 bool mdm_volume_frozen(const struct mdm_state *st, const Pb__Volume *vol)
 {

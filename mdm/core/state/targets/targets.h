@@ -12,6 +12,7 @@
 #include "common/map/replication/replication.h"
 #include "common/map/targets/host_group.h"
 #include "common/map/targets/nvme_tls.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/state.h"
 
 #define MDM_TARGET_NODES_MAX 63
@@ -21,12 +22,7 @@
 #define MDM_INITIATORS_MAX 128	     /* per target */
 #define MDM_TARGETS_BYTES (8u << 20) /* encoded; they must fit in one frame */
 
-/* Never NULL. */
-const Pb__Targets *mdm_targets(const struct mdm_state *st);
 Pb__TargetNode *mdm_target_node(const struct mdm_state *st, uint64_t sdc);
-Pb__Publication *mdm_publication(const struct mdm_state *st, uint64_t volume);
-/* The same, but @volume may also be the publication's reservation volume. */
-Pb__Publication *mdm_publication_using(const struct mdm_state *st, uint64_t volume);
 
 static inline Pb__HostGroup *mdm_host_group(const struct mdm_state *st, uint64_t id)
 {

@@ -4,15 +4,11 @@
 #define ASHLAR_MDM_CORE_STATE_TENANTS_H
 
 #include "common/map/tenants/tenant.h"
+#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 
 #define MDM_TENANTS_MAX 1024
 
-/* False if @object is NULL. The operator sees everything. */
-bool mdm_tenant_sees(const struct mdm_state *st, uint64_t tenant, int kind, const void *object);
-/* mdm_find_name() among the objects that @tenant sees. */
-void *mdm_tenant_find_name(const struct mdm_state *st, uint64_t tenant, int kind, const char *name,
-			   uint64_t domain, bool *ret_many);
 /* Costs as much as the tenant has volumes. Valid until the state changes. */
 struct ash_tenant_scope mdm_tenant_scope(const struct mdm_state *st, const Pb__Tenant *tenant);
 

@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: MIT */
+/* All that the storage core may use of this layer's features. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_HOOKS_H
+#define ASHLAR_MDM_CORE_CONTROL_HOOKS_H
+
+#include "mdm/core/control/control.h"
+
+/* ---------------------------------------------------------------- agents */
+
+/* The answer to the query "agents". */
+void agents_list(struct mdm_service *svc, Pb__QueryReply *q);
+/* For the status: warnings, and of each accepted server the name and the health of its disks. */
+void agents_health(struct mdm_service *svc, Pb__QueryReply *q);
+/* Warns of the gateways' certificates. q->servers must be set. */
+void server_health_certificates(struct mdm_service *svc, Pb__QueryReply *q);
+/* Sets s->why of an unreachable member, if its agent knows more. */
+void server_health_explain_mdm(struct mdm_service *svc, Pb__MdmStatus *s);
+/* A copy of a process's report with bounded, printable texts. NULL for NULL. */
+Pb__Machine *census_clean_report(const Pb__Machine *report);
+/* Sets q->servers. */
+void servers_report(struct mdm_service *svc, Pb__QueryReply *q);
+void servers_health(struct mdm_service *svc, Pb__QueryReply *q);
+
+/* ---------------------------------------------------------------- backups */
+
+void backups_tick(struct mdm_service *svc, uint64_t unix_s);
+/* The snapshots for a requested backup could not be taken. */
+void backups_missed(struct mdm_service *svc, uint64_t policy, const char *error);
+/* Adds the targets and jobs to @q. */
+void backups_list(struct mdm_service *svc, Pb__QueryReply *q);
+/* The same, with warnings and each volume's last backup. Follows the reports of the pools. */
+void backups_report(struct mdm_service *svc, Pb__QueryReply *q);
+
+/* ---------------------------------------------------------------- caches */
+
+/* A cache has one reason for all its devices. Its object is the first device that it affects. */
+void media_health_report(const struct mdm_service *svc, Pb__QueryReply *q);
+/* The end of the reason for a device that needs a cache which was removed by force. */
+void media_health_former_cache(const struct mdm_state *st, const Pb__Device *dev, char *text,
+			       size_t room);
+/* After @from was copied to the device's record: keeps its cache counters and proposes any news. */
+void media_reports_take(struct mdm_service *svc, const Pb__Device *dev,
+			const Pb__DeviceStats *from);
+
+/* ---------------------------------------------------------------- classes */
+
+/* @report may be NULL. */
+void service_levels_take(struct mdm_service *svc, const Pb__IoReport *report);
+/* Call periodically. Raises events, and divides minimums among the active mappings. */
+void service_levels_watch(struct mdm_service *svc);
+/* Adds health reasons, and completes the volumes and pools that @q has. */
+void service_levels_report(struct mdm_service *svc, Pb__QueryReply *q);
+
+/* ---------------------------------------------------------------- drills */
+
+/* Fails if the targets may hold more shards of a chunk than it can lose, also of a future one. */
+struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Drill *d);
+/* Fails if the rebuild would not fit, or if writes could get ENOSPC. Needs room_known(). */
+struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
+/* Reports. They do nothing while no drill runs. */
+void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report);
+void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,
+		      const Pb__DeviceStats *now);
+/**
+ * drill_give_way() - end the running drill's fault if @cmd needs the space that it takes.
+ * @cmd: has passed mdm_check(), and is about to be admitted by the ledger.
+ *
+ * Return: ASH_E_STATE while @cmd has to wait for the targets.
+ */
+struct ash_error drill_give_way(struct mdm_service *svc, const Pb__Command *cmd);
+/* Adds a reason for each fault set or site whose SDSs are all down. */
+void drill_tell_units_down(struct mdm_service *svc, Pb__QueryReply *q);
+/* Adds the running drill and the schedules, and marks the reasons that the drill causes. */
+void drill_status(struct mdm_service *svc, Pb__QueryReply *q);
+/* The queries "drills", and "drill" with @id. */
+void drill_history(struct mdm_service *svc, Pb__QueryReply *q);
+struct ash_error drill_report(struct mdm_service *svc, uint64_t id, Pb__QueryReply *q);
+
+/* ---------------------------------------------------------------- estimates */
+
+void space_parts_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);
+/* Divides the used space of each pool of @q, and adds up the parts. */
+void space_parts_report(struct mdm_service *svc, Pb__QueryReply *q);
+void estimate_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);
+/* The orders are valid until the next call of this module. */
+void estimate_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply);
+
+/* ---------------------------------------------------------------- replication */
+
+/* How to free space in a pool in which a source keeps recovery points; otherwise NULL. */
+const char *group_health_room_advice(const struct mdm_state *st, uint64_t pool);
+/* Sets q->replication and adds warnings. @detailed: with the snapshots of every point. */
+void replication_report(struct mdm_service *svc, Pb__QueryReply *q, bool detailed);
+
+/* ---------------------------------------------------------------- security */
+
+/* @report: borrowed; may be NULL. */
+void data_keys_heartbeat(struct svc_sds *known, const Pb__DataAuthReport *report);
+void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply);
+/* A new session must get its keys before its first map: an SDS without keys admits everybody. */
+void data_keys_push(struct mdm_session *s);
+void data_keys_push_changes(struct mdm_service *svc);
+/* Whether the client of @s can encrypt its data connections. */
+bool encryption_is_supported(const struct mdm_session *s);
+/* Refuses the open of a client whose I/O every SDS would refuse. */
+struct ash_error encryption_check_open(const struct mdm_session *s);
+/* Whether @sds has lost its peers because encryption is required. */
+bool encryption_refuses_sds(const struct mdm_service *svc, uint64_t sds);
+void encryption_health(struct mdm_service *svc, Pb__QueryReply *reply);
+/* Warns while a rotation waits, and about the holders and the backup that one left behind. */
+void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q);
+
+/* ---------------------------------------------------------------- targets */
+
+void floating_health(struct mdm_service *svc, Pb__QueryReply *q);
+void stranded_health(struct mdm_service *svc, Pb__QueryReply *q);
+void targets_health(struct mdm_service *svc, Pb__QueryReply *q);
+
+#endif

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 cmake_minimum_required(VERSION 3.25)
-project(ashlar VERSION 0.6.0 LANGUAGES C)
+project(ashlar VERSION 0.7.0 LANGUAGES C)
 
 include(cmake/Options.cmake)
 include(cmake/Dependencies.cmake)

@@ -38,7 +38,7 @@
 #include "common/shared/client/path.h"
 
 /* This interface may change in any release, and not every kernel has symbol versions. */
-#define ASK_RELEASE "0.6.0"
+#define ASK_RELEASE "0.7.0"
 
 /* Allocations on the I/O path must not wait for I/O; a failure is retried later. */
 #define ASK_GFP (GFP_NOIO | __GFP_NOWARN)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# Required: the image of the release, in your registry, such as registry.example.com/ashlar-csi:0.6.0.
+# Required: the image of the release, in your registry, such as registry.example.com/ashlar-csi:0.7.0.
 image: ""
 imagePullSecrets: []
 

@@ -10,7 +10,7 @@ from sealed_volume import cycle, upgraded
 
 from lib.sealing import mixed
 
-pytestmark = [pytest.mark.full, pytest.mark.parametrize("version", ["0.3.0", "0.4.0", "0.5.0"])]
+pytestmark = [pytest.mark.full, pytest.mark.parametrize("version", ["0.3.0", "0.4.0", "0.5.0", "0.6.0"])]
 
 
 def test_released_library(cluster_of: Callable[[str], MixedCluster], version: str) -> None:

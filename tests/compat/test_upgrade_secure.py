@@ -7,9 +7,11 @@ import shutil
 import uuid
 
 import pytest
+import tenancy
 from mixed import NEW, json_paths, run, wait_until
 
-VERSIONS = (*(pytest.param(version, marks=pytest.mark.full) for version in ("0.2.0", "0.3.0")), "0.4.0", "0.5.0")
+SECURE = ("0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
+VERSIONS = (*(pytest.param(version, marks=pytest.mark.full) for version in SECURE[:-2]), *SECURE[-2:])
 MIB = 1 << 20
 SIZE = 16 * MIB
 # Standard input of `user create` and `login`. The odd ones were stored as they came.
@@ -20,12 +22,15 @@ LISTINGS = ("volume", "snapshot", "snapshot-policy", "pool", "sds", "device", "s
 class Estate:
     """What the release creates, and the checks that it is intact."""
 
-    def __init__(self, c, mdms):
+    def __init__(self, c, version, mdms):
         self.c, self.contents, self.random = c, {}, random.Random(1)
-        c.up(mdms=mdms, sdss=3, secure=True)
+        has_tenants = SECURE.index(version) >= SECURE.index("0.6.0")
+        c.up(mdms=mdms, sdss=3, secure=True, options=("--sdr", 1) * has_tenants)
         self.fingerprint = c.ashlar("security", "status")["ca_fingerprint"]
         self.create_volumes()
         self.create_access()
+        self.tenancy = tenancy.Tenancy(c) if has_tenants else None
+        self.listings = LISTINGS + tenancy.LISTINGS * has_tenants
 
     def change(self, name, build):
         """Partial chunks, a whole chunk and a discard, so that the layer has each kind of extent."""
@@ -127,7 +132,7 @@ class Estate:
 @pytest.mark.parametrize("version", VERSIONS)
 def test_rolling_upgrade_of_a_secure_cluster(cluster_of, version):
     c = cluster_of(version)
-    estate = Estate(c, mdms=3)
+    estate = Estate(c, version, mdms=3)
     c.volume("busy")
     c.ashlar("mapping", "set", "--volume", "busy", "--sdc", "sdc1", "--iops-limit", "150")
     client = ("--volume", "busy", "--state-dir", c.dir)
@@ -155,12 +160,17 @@ def test_rolling_upgrade_of_a_secure_cluster(cluster_of, version):
         c.make_leader("mdm2")
         estate.change("db", c.old)
         c.restart(name, NEW)
+    if estate.tenancy:
+        c.restart("sdr1", NEW)
     c.upgrade()
 
+    if estate.tenancy:
+        estate.tenancy.check()
+        c.ashlar("volume", "list", credentials=c.dir / "carol.session")
     estate.check_access()
     estate.check_protection()
     estate.check_streams()
-    for command in [(kind, "list") for kind in LISTINGS] + [("system", "show"), ("security", "status")]:
+    for command in [(kind, "list") for kind in estate.listings] + [("system", "show"), ("security", "status")]:
         assert json_paths(c.ashlar(*command)) <= json_paths(c.ashlar(*command, build=NEW)), command
     estate.check_token()
     estate.change("db", c.old)
@@ -183,7 +193,7 @@ def test_rolling_upgrade_of_a_secure_cluster(cluster_of, version):
 @pytest.mark.parametrize("version", VERSIONS)
 def test_backup_and_saved_maps_restore(cluster_of, version):
     c = cluster_of(version)
-    estate = Estate(c, mdms=1)
+    estate = Estate(c, version, mdms=1)
     c.ashlar("mdm", "backup", c.dir / "backup")
     c.volume("newer")  # only the saved maps know it
     estate.change("newer", c.old)
@@ -201,3 +211,5 @@ def test_backup_and_saved_maps_restore(cluster_of, version):
     estate.check_data(NEW)
     estate.fingerprint = c.ashlar("security", "status", build=NEW)["ca_fingerprint"]
     estate.login("alice", "new.session", NEW)
+    if estate.tenancy:
+        estate.tenancy.check()

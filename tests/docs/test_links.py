@@ -13,10 +13,11 @@ RELEASED = ("ansible", "cli", "drills", "gateway", "install", "kernel-client", "
             "proxmox", "rebuild-planning", "replication", "simulate", "snmp", "targets", "tutorial", "vhost")
 # Those that only comments in C sources name.
 IN_COMMENTS = ("backup", "commands", "monitoring", "nvme-rdma", "security")
-# The pages that the sources of 0.5.0 name, apart from the internals.
+# The pages that the sources of 0.5.0 and 0.6.0 name, apart from the internals.
 NAMED = {"attaching": "clients kernel-client kubernetes proxmox targets vhost", "failures": "drills",
-         "daily-work": "backup mdms replication servers snmp", "reference": "codes commands",
-         "installing": "agent ansible gateway install networking security tutorial", "tuning": "rebuild-planning"}
+         "daily-work": "backup deduplication exports mdms replication servers snmp", "reference": "codes commands",
+         "installing": "agent ansible gateway install networking release-notes security tutorial",
+         "tuning": "rebuild-planning"}
 POINTERS = {ROOT / "docs" / f"{name}.md" for name in RELEASED + IN_COMMENTS}
 
 

@@ -86,7 +86,7 @@ def kmod_build(steps):
 @stage("ci", beside="system-ci", release_build=False)
 def releases(steps):
     """Builds the earlier releases that the stage compat needs (cached)"""
-    for version in ("0.1.0", "0.3.0", "0.4.0", "0.5.0"):
+    for version in ("0.1.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"):
         steps.require("tests/compat/build-release", version)
 
 

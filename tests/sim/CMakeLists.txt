@@ -133,6 +133,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
       migrating_volume_grows_after_a_split
       migrating_volume_outgrows_its_target
       migrating_volume_outgrows_its_target_unreported
+      migrating_volume_outgrows_unequal_sites
+      outgrown_migration_loses_an_sds
       block_unwritable_on_all_replicas
       disk_is_pulled_during_an_inventory
       pool_fills_as_replicas_leave

@@ -214,15 +214,20 @@ static bool has_room(const struct repair *r, const struct mdm_row *row, const st
 	const struct ledger_pool *ledger = &svc_pool(r->svc, pool->id)->ledger;
 	uint64_t all = d->stats.free + d->stats.used;
 	uint64_t copies = d->filling * r->copy_bytes + room_of_copy(r, row);
-	uint64_t kept = all / 100 * LAST_ROOM_PCT;
+	uint64_t kept = all / 100 * LAST_ROOM_PCT, pgs = d->ledger.pgs[ASH_REPLICA_IN_SYNC];
 	bool outgrown = r->pool->table && ledger->overcommitted, fits;
 
-	/* A migration that has outgrown its pool leaves the spare, besides the thick space. */
+	/*
+	 * A migration that has outgrown its pool stops where thin writes do: at the share of the
+	 * device's PGs. The rest of a device in a larger site can exceed the pool's spare by far.
+	 */
 	if (outgrown)
-		kept = MAX(kept, all / 100 * pool->spare_pct) +
-		       ledger->unwritten / pool->pg_count * d->ledger.pgs[ASH_REPLICA_IN_SYNC];
+		kept = MAX(kept, all - MIN(all, ledger->capacity / pool->pg_count * pgs)) +
+		       ledger->unwritten / pool->pg_count * pgs;
 	fits = !d->reported || d->stats.free >= copies + copies / 4 + kept;
 	ASH_COVER_IF("outgrown_migration_waits", outgrown && !fits);
+	ASH_COVER_IF("share_stops_move_to_roomy_device",
+		     outgrown && !fits && d->stats.free > all / 2);
 	return fits;
 }
 

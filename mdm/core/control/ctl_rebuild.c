@@ -8,6 +8,7 @@
  * sooner.
  */
 #include "common/base/check.h"
+#include "common/base/coverage.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/migration/tables.h"
 
@@ -53,6 +54,31 @@ static bool is_slow(const struct repair *r, const struct svc_dev *d)
 	return r->sidelined && mdm_is_sidelined(mdm_device(r->svc->st, d->id));
 }
 
+/* Whether a replica on @d would add to a migration that has already outgrown the device's pool. */
+static bool overfills(const struct repair *r, const struct mdm_row *row, const struct svc_dev *d)
+{
+	uint64_t pool = mdm_device(r->svc->st, d->id)->pool;
+
+	if (!r->pool->table || !svc_pool(r->svc, pool)->ledger.overcommitted)
+		return false;
+	for (const struct mdm_replica *c = row->replica; c < row->replica + row->replicas; c++) {
+		const Pb__Device *dev = mdm_device(r->svc->st, c->device);
+
+		if (c->state == ASH_REPLICA_ABSENT && dev && dev->pool == pool)
+			return false;
+	}
+	return true;
+}
+
+/*
+ * 0 is best. A sidelined device comes last, because a replica there is given up for any faster
+ * target. An outgrown pool needs its spare for the replicas that it has lost itself.
+ */
+static unsigned rank(const struct repair *r, const struct mdm_row *row, const struct svc_dev *d)
+{
+	return 2U * is_slow(r, d) + overfills(r, row, d);
+}
+
 static struct svc_dev *emptiest(const struct repair *r, const struct mdm_row *row, bool leaving)
 {
 	struct svc_dev *best = NULL;
@@ -66,8 +92,8 @@ static struct svc_dev *emptiest(const struct repair *r, const struct mdm_row *ro
 
 		if (!d)
 			continue;
-		if (best && (is_slow(r, d) != is_slow(r, best)
-				     ? is_slow(r, d)
+		if (best && (rank(r, row, d) != rank(r, row, best)
+				     ? rank(r, row, d) > rank(r, row, best)
 				     : d->copies * best_capacity >= best->copies * mib))
 			continue;
 		best = d;
@@ -128,9 +154,9 @@ static struct svc_dev *any_taker(struct repair *r, const struct mdm_row *row, bo
 	return d;
 }
 
-/* A sidelined device comes last, because a replica there is given up for any faster target. */
 static struct svc_dev *choose(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
+	const struct mdm_row *row = &rows->row[pg];
 	const struct svc_pool *p;
 	struct svc_dev *d = NULL, *other;
 
@@ -139,14 +165,14 @@ static struct svc_dev *choose(struct repair *r, const struct mdm_rows *rows, uin
 	p = svc_pool(r->svc, r->pool->id);
 	assert(!p->planned || pg < p->pgs);
 	for (unsigned i = 0; i < r->replicas && p->planned && !d; i++)
-		d = plan_taker(r, &rows->row[pg], p->target[pg].device[i], false);
-	other = !d || is_slow(r, d) ? any_taker(r, &rows->row[pg], false) : NULL;
-	if (other && (!d || !is_slow(r, other)))
+		d = plan_taker(r, row, p->target[pg].device[i], false);
+	other = !d || rank(r, row, d) ? any_taker(r, row, false) : NULL;
+	if (other && (!d || rank(r, row, other) < rank(r, row, d))) {
+		ASH_COVER_IF("rebuild_avoids_outgrown_pool", d && overfills(r, row, d));
 		d = other;
+	}
 	/* Two copies are worth more than a removal that ends soon. */
-	return d || mdm_row_is_protected(r->pool, &rows->row[pg])
-		       ? d
-		       : any_taker(r, &rows->row[pg], true);
+	return d || mdm_row_is_protected(r->pool, row) ? d : any_taker(r, row, true);
 }
 
 /* ---------------------------------------------------------------- proposals */

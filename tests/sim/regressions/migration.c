@@ -76,6 +76,21 @@ static void outgrow_target(struct capacity *k)
 	outgrow_target_with_reports_held(k, 5 * SIM_S);
 }
 
+/* Nor may the rebuild bring more of the volume there: the spare is for the target's own PGs. */
+static void outgrow_target_and_lose_sds(struct capacity *k)
+{
+	COMMAND(pool_set, CMD_POOL_SET, CmdPoolSet, POOL_SET);
+
+	pool_set.pool = k->c->pool[1];
+	pool_set.has_spare = true;
+	pool_set.spare_pct = 50;
+	capacity_order(k, &cmd);
+	outgrow_target(k);
+	step_kill(k, 1);
+	capacity_pass(k, 30 * SIM_S);
+	charges_check_claim(k, k->c->pool[1]);
+}
+
 static void split_and_grow(struct capacity *k)
 {
 	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
@@ -125,6 +140,16 @@ const struct regression regressions_of_migration[] = {
 	 .shape = {.sdss = 2, .pools = 2},
 	 .prepare = with_fuller_target,
 	 .provoke = outgrow_target},
+	{.name = "migrating_volume_outgrows_unequal_sites",
+	 .marks = {"outgrown_migration_waits", "share_stops_move_to_roomy_device"},
+	 .shape = {.sdss = 3, .pools = 2, .sites = 2},
+	 .prepare = with_fuller_target,
+	 .provoke = outgrow_target},
+	{.name = "outgrown_migration_loses_an_sds",
+	 .marks = {"rebuild_avoids_outgrown_pool"},
+	 .shape = {.sdss = 3, .pools = 2, .sites = 2},
+	 .prepare = with_fuller_target,
+	 .provoke = outgrow_target_and_lose_sds},
 	{.name = "sideline_and_migration_disagree_on_a_primary",
 	 .marks = {"move_needs_sidelined_primary", "sideline_outlasts_migration"},
 	 .shape = {.sdss = 3, .pools = 2},

@@ -6,27 +6,11 @@
 
 #include "common/attr/settings.h"
 #include "common/base/clean.h"
-#include "mdm/core/control/agents/servers.h"
 #include "mdm/core/control/clock.h"
-#include "mdm/core/control/confirmations.h"
-#include "mdm/core/control/device_identity.h"
-#include "mdm/core/control/drills/drills.h"
-#include "mdm/core/control/estimates/planning.h"
-#include "mdm/core/control/ledger/ledger.h"
-#include "mdm/core/control/locate.h"
-#include "mdm/core/control/migration/regroup.h"
 #include "mdm/core/control/outage.h"
-#include "mdm/core/control/rollback.h"
-#include "mdm/core/control/sealing/sealing.h"
-#include "mdm/core/control/security/data_keys.h"
-#include "mdm/core/control/shutdown.h"
-#include "mdm/core/control/sideline.h"
-#include "mdm/core/control/slow_devices.h"
-#include "mdm/core/control/snapshots/snapshots.h"
-#include "mdm/core/control/windows.h"
+#include "mdm/core/controllers.h"
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/agents/svc_agent.h"
-#include "mdm/core/request/agents/svc_operation.h"
 #include "mdm/core/request/directories/svc_directory.h"
 #include "mdm/core/request/drills/svc_drill.h"
 #include "mdm/core/request/estimates/svc_estimate.h"
@@ -42,27 +26,12 @@
 
 /* ---------------------------------------------------------------- life */
 
-static void forget_all(struct mdm_service *svc)
+/* What an earlier leadership has learned may be outdated. */
+static void begin_leadership(struct mdm_service *svc)
 {
-	acknowledge_forget(svc);
-	confirmations_forget(svc);
 	svc_forget_records(svc);
-	health_forget(svc);
-	slow_devices_forget(svc);
-	sideline_forget(svc);
-	svc->ledger = (struct svc_ledger){0};
-	seal_forget(svc);
-	space_parts_forget(svc);
-	estimate_forget(svc);
-	snapshots_forget(svc);
-	replication_forget(svc);
-	targets_forget(svc);
-	drill_forget(svc);
-	servers_forget(svc);
-	operations_forget(svc);
-	agents_forget(svc);
-	svc->trust_epoch = 0;
-	svc->regroup = (struct svc_regroup){0};
+	controllers_reset(svc);
+	proposers_reset(svc);
 }
 
 static void on_tick(struct ash_timer *timer)
@@ -81,45 +50,11 @@ static void on_tick(struct ash_timer *timer)
 		recovery_look(svc, now);
 		return;
 	}
-	if (svc->st->system && !svc->outdated) {
-		ctl_shutdown(svc, now);
-		ctl_detect(svc, now); /* first: calls may wait for what it finds */
-	}
+	if (svc->st->system && !svc->outdated)
+		controllers_tick(svc, true, now);
 	svc_calls_poll(svc, now);
-	if (!svc->st->system || svc->outdated)
-		return;
-	ctl_clock(svc, now);
-	access_tick(svc, now);
-	directory_tick(svc, now);
-	links_look(svc, now);
-	ctl_place(svc, now);
-	ledger_tick(svc, now);
-	ctl_repair(svc, now);
-	ctl_seal(svc, now);
-	ctl_regroup(svc, now);
-	ctl_leave(svc, now);
-	ctl_maintain(svc, now);
-	snapshots_tick(svc, now);
-	replication_tick(svc, now);
-	targets_tick(svc, now);
-	ctl_drill(svc, now);
-	ctl_watch(svc, now);
-	slow_devices_tick(svc, now);
-	health_watch(svc, now);
-	ctl_sideline(svc, now);
-	rollback_tick(svc, now);
-	ctl_data_keys(svc, now);
-	ctl_members(svc, now);
-	ctl_leader_site(svc, now);
-	ctl_locate(svc, now);
-	ctl_servers(svc, now);
-	operations_tick(svc, now);
-	outage_tick(svc, now);
-	device_identity_tick(svc, now);
-	ctl_security(svc, now);
-	ctl_agents(svc, now);
-	ctl_windows(svc, now);
-	svc_agent_quorum(svc, now);
+	if (svc->st->system && !svc->outdated)
+		controllers_tick(svc, false, now);
 }
 
 struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st, uint64_t own_id,
@@ -134,6 +69,7 @@ struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st,
 	ash_list_init(&svc->sessions);
 	ash_list_init(&svc->proposals);
 	ash_list_init(&svc->calls);
+	controllers_init(svc, mdm_controllers);
 	svc_access_init(svc);
 	svc_clock_load(svc);
 	outage_init(svc);
@@ -160,7 +96,8 @@ void mdm_service_free(struct mdm_service *svc)
 		call_free(ash_list_first(&svc->calls, struct svc_call, node));
 	while ((node = ash_list_pop(&svc->sessions)))
 		ash_container_of(node, struct mdm_session, node)->svc = NULL;
-	forget_all(svc);
+	svc_forget_records(svc);
+	controllers_done(svc);
 	restore_free(svc->restoration);
 	free(svc);
 }
@@ -202,8 +139,7 @@ void mdm_service_role(struct mdm_service *svc, bool leader, const char *leader_a
 		 leader_address ? leader_address : "");
 	outage_role(svc, was);
 	if (leader && !was) {
-		forget_all(svc);
-		ctl_start(svc);
+		begin_leadership(svc);
 		ash_timer_set(svc->port->timers, &svc->tick_timer,
 			      svc_now(svc) + SVC_TICK_MS * SVC_MS);
 		svc_trace(svc, ASH_LOG_NOTICE, "event=leads version=%llu applied=%llu",
@@ -224,8 +160,7 @@ void mdm_service_role(struct mdm_service *svc, bool leader, const char *leader_a
 void mdm_service_recovered(struct mdm_service *svc)
 {
 	svc->recovery = NULL;
-	forget_all(svc);
-	ctl_start(svc);
+	begin_leadership(svc);
 }
 
 void mdm_service_applied(struct mdm_service *svc, const Pb__Command *cmd,

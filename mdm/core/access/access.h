@@ -108,8 +108,6 @@ bool access_digests_equal(const uint8_t *a, const uint8_t *b);
 struct ash_error access_authorize(struct mdm_session *s, const Pb__Request *req);
 /* The SDC that the session's certificate or exception names; NULL if there is none. */
 const Pb__Sdc *access_own_sdc(const struct mdm_session *s);
-/* Closes sessions that may no longer receive maps. */
-void access_tick(struct mdm_service *svc, uint64_t now);
 /* Adds recent anonymous callers to the blockers. */
 void access_security_status(struct mdm_service *svc, Pb__SecurityStatus *status);
 

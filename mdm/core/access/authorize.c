@@ -117,7 +117,8 @@ const Pb__Sdc *access_own_sdc(const struct mdm_session *s)
 	return NULL;
 }
 
-void access_tick(struct mdm_service *svc, uint64_t now)
+/* Closes sessions that may no longer receive maps. */
+static void access_tick(struct mdm_service *svc, uint64_t now)
 {
 	if (access_is_open(svc) || now < svc->access->sweep_ns)
 		return;
@@ -392,3 +393,7 @@ struct ash_error access_authorize(struct mdm_session *s, const Pb__Request *req)
 		audit_request(s->svc, &s->principal, req);
 	return err;
 }
+
+const struct controller access_controller = {
+	.tick = access_tick,
+};

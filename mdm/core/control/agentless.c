@@ -11,6 +11,17 @@
 #define EPISODE_MS 60000U /* a shorter gap raises no second event */
 #define TEXT_BYTES 256
 
+struct agentless_client {
+	uint64_t sdc, heard_ns;
+};
+
+struct svc_agentless {
+	struct agentless_client *clients;
+	size_t count;
+};
+
+CONTROLLER_STATE(agentless, svc_agentless)
+
 static void describe(const Pb__Sdc *sdc, char text[TEXT_BYTES])
 {
 	snprintf(
@@ -31,21 +42,21 @@ static void raise_event(struct mdm_service *svc, const Pb__Sdc *sdc)
 
 static void note(struct mdm_service *svc, const Pb__Sdc *sdc)
 {
+	struct svc_agentless *own = agentless_of(svc);
 	uint64_t now = svc_now(svc);
 
-	for (size_t i = svc->agentless_count; i--;) {
-		struct svc_agentless *known = &svc->agentless[i];
+	for (size_t i = own->count; i--;) {
+		struct agentless_client *known = &own->clients[i];
 
 		if (now >= known->heard_ns + EPISODE_MS * SVC_MS) {
-			*known = svc->agentless[--svc->agentless_count];
+			*known = own->clients[--own->count];
 		} else if (known->sdc == sdc->id) {
 			known->heard_ns = now;
 			return;
 		}
 	}
-	svc->agentless =
-		ash_xrealloc(svc->agentless, (svc->agentless_count + 1) * sizeof(*svc->agentless));
-	svc->agentless[svc->agentless_count++] = (struct svc_agentless){sdc->id, now};
+	own->clients = ash_xrealloc(own->clients, (own->count + 1) * sizeof(*own->clients));
+	own->clients[own->count++] = (struct agentless_client){sdc->id, now};
 	raise_event(svc, sdc);
 }
 
@@ -61,16 +72,28 @@ void agentless_heartbeat(struct mdm_service *svc, const Pb__DataAuthReport *repo
 	}
 }
 
-void agentless_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void agentless_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
+	const struct svc_agentless *own = agentless_of(svc);
 	char text[TEXT_BYTES];
 
-	for (size_t i = 0; i < svc->agentless_count; i++) {
-		const Pb__Sdc *sdc = mdm_sdc(svc->st, svc->agentless[i].sdc);
+	for (size_t i = 0; i < own->count; i++) {
+		const Pb__Sdc *sdc = mdm_sdc(svc->st, own->clients[i].sdc);
 
-		if (!sdc || svc_now(svc) >= svc->agentless[i].heard_ns + CURRENT_MS * SVC_MS)
+		if (!sdc || svc_now(svc) >= own->clients[i].heard_ns + CURRENT_MS * SVC_MS)
 			continue;
 		describe(sdc, text);
 		mdm_reason_add(q, MDM_WARNING, CODE, "sdc", sdc->name, "%s", text);
 	}
 }
+
+static void agentless_release(struct mdm_service *svc)
+{
+	free(agentless_of(svc)->clients);
+}
+
+const struct controller agentless_controller = {
+	.state_bytes = sizeof(struct svc_agentless),
+	.release = agentless_release,
+	.report = agentless_health,
+};

@@ -7,6 +7,5 @@
 
 /* Takes a heartbeat's report, which may be NULL, and raises an event for each new client in it. */
 void agentless_heartbeat(struct mdm_service *svc, const Pb__DataAuthReport *report);
-void agentless_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

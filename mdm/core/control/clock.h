@@ -5,9 +5,6 @@
 
 #include "mdm/core/leader/leader.h"
 
-void ctl_clock(struct mdm_service *svc, uint64_t now);
-/* Sets @q->clock, and warns about skew. */
-void ctl_clock_health(struct mdm_service *svc, Pb__QueryReply *q);
 /* Remembers the wall clock that a peer reported in its HELLO; 0 if it did not. */
 void ctl_clock_note_peer(struct mdm_session *s, uint64_t unix_ms);
 /* False if most connected SDSs that told their time contradict this MDM's wall clock. */

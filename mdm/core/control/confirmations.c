@@ -7,6 +7,12 @@
 
 #define ENTRY_IDS 65536 /* an entry takes no further tombstone once it has this many */
 
+struct svc_confirmations {
+	struct ash_htab fences, tombstones; /* struct confirmers, by fence and by node */
+};
+
+CONTROLLER_STATE(confirmations, svc_confirmations)
+
 /* The SDSs or devices that have confirmed one fence or tombstone. */
 struct confirmers {
 	size_t count, room;
@@ -67,12 +73,12 @@ static uint64_t *keys_of(const struct ash_htab *table, size_t *ret_count)
 static void collect_fences(struct mdm_service *svc, Pb__CmdConfirmations *to)
 {
 	size_t count;
-	ash_auto_free uint64_t *ids = keys_of(&svc->confirmed_fences, &count);
+	ash_auto_free uint64_t *ids = keys_of(&confirmations_of(svc)->fences, &count);
 
 	for (size_t i = 0; i < count; i++) {
 		const Pb__Fence *f = mdm_fence(svc->st, ids[i]);
 
-		collect(&svc->confirmed_fences, ids[i], f ? f->pending_sds : NULL,
+		collect(&confirmations_of(svc)->fences, ids[i], f ? f->pending_sds : NULL,
 			f ? f->n_pending_sds : 0, &to->fences, &to->n_fences);
 	}
 }
@@ -80,14 +86,14 @@ static void collect_fences(struct mdm_service *svc, Pb__CmdConfirmations *to)
 static void collect_tombstones(struct mdm_service *svc, Pb__CmdConfirmations *to)
 {
 	size_t count, taken = 0;
-	ash_auto_free uint64_t *nodes = keys_of(&svc->confirmed_tombstones, &count);
+	ash_auto_free uint64_t *nodes = keys_of(&confirmations_of(svc)->tombstones, &count);
 
 	for (size_t i = 0; i < count && taken < ENTRY_IDS; i++) {
 		const Pb__Tombstone *t = mdm_tombstone(svc->st, nodes[i]);
 
-		taken +=
-			collect(&svc->confirmed_tombstones, nodes[i], t ? t->pending_devices : NULL,
-				t ? t->n_pending_devices : 0, &to->tombstones, &to->n_tombstones);
+		taken += collect(&confirmations_of(svc)->tombstones, nodes[i],
+				 t ? t->pending_devices : NULL, t ? t->n_pending_devices : 0,
+				 &to->tombstones, &to->n_tombstones);
 	}
 }
 
@@ -118,12 +124,12 @@ static void propose(struct mdm_service *svc)
 void confirmations_take(struct mdm_service *svc, uint64_t sds, const Pb__Confirm *r)
 {
 	if (mdm_fence(svc->st, r->fence))
-		note(&svc->confirmed_fences, r->fence, sds);
+		note(&confirmations_of(svc)->fences, r->fence, sds);
 	for (size_t i = 0; i < r->n_devices && mdm_tombstone(svc->st, r->node); i++) {
 		const Pb__Device *dev = mdm_device(svc->st, r->devices[i]);
 
 		if (dev && dev->sds == sds)
-			note(&svc->confirmed_tombstones, r->node, dev->id);
+			note(&confirmations_of(svc)->tombstones, r->node, dev->id);
 	}
 	propose(svc);
 }
@@ -137,8 +143,13 @@ static void forget(struct ash_htab *table)
 	ash_htab_done(table);
 }
 
-void confirmations_forget(struct mdm_service *svc)
+static void confirmations_forget(struct mdm_service *svc)
 {
-	forget(&svc->confirmed_fences);
-	forget(&svc->confirmed_tombstones);
+	forget(&confirmations_of(svc)->fences);
+	forget(&confirmations_of(svc)->tombstones);
 }
+
+const struct controller confirmations_controller = {
+	.state_bytes = sizeof(struct svc_confirmations),
+	.release = confirmations_forget,
+};

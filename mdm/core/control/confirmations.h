@@ -10,6 +10,5 @@
 #include "mdm/core/control/control.h"
 
 void confirmations_take(struct mdm_service *svc, uint64_t sds, const Pb__Confirm *r);
-void confirmations_forget(struct mdm_service *svc);
 
 #endif

@@ -11,25 +11,22 @@
 #include "mdm/core/leader/leader.h"
 #include "mdm/core/state/sites.h"
 
-void ctl_start(struct mdm_service *svc); /* a new leader starts afresh */
-void ctl_detect(struct mdm_service *svc, uint64_t now);
+/* SDSs may still be looking for this leader until then. */
+uint64_t ctl_detect_search_end_ns(const struct mdm_service *svc);
+void ctl_detect_note_exit(struct mdm_service *svc, struct svc_sds *known);
 /* Fails SDSs whose exit was reported, once the others of their domain have been heard since. */
 void ctl_detect_exits(struct mdm_service *svc);
 /* Whether a shutdown is pending, or has ended and it is not yet known which SDSs have stopped. */
 bool ctl_verdicts_deferred(struct mdm_service *svc);
 /* The map shows @sds in service, but it has exited or has been silent for the SDS timeout. */
 bool ctl_has_stopped(struct mdm_service *svc, const Pb__Sds *sds);
-/* Adds a reason for each SDS that the map shows in service although it may not be. */
-void ctl_detect_health(struct mdm_service *svc, Pb__QueryReply *q);
-void ctl_place(struct mdm_service *svc, uint64_t now);
 /* The pool's groups are where they belong, and no device is on its way. */
 bool ctl_place_settled(struct mdm_service *svc, uint64_t pool);
-void ctl_repair(struct mdm_service *svc, uint64_t now);
+/* These request a round of repairs although the map is unchanged: at the next tick, or by @ns. */
+void repair_look_again(struct mdm_service *svc);
+void repair_look_by(struct mdm_service *svc, uint64_t ns);
 /* Copies on the device were dropped by an accusation: it waits before it is built again. */
 void ctl_accused(struct mdm_service *svc, uint64_t device);
-void ctl_watch(struct mdm_service *svc, uint64_t now);
-/* ctl_leader_site.c: transfers leadership to the preferred site of the stretched pools. */
-void ctl_leader_site(struct mdm_service *svc, uint64_t now);
 
 /* ctl_links.c: servers that do not hear each other, though the MDM hears both */
 /* It registers: what was said before is void. */
@@ -72,8 +69,6 @@ void ctl_hand_on(struct mdm_service *svc, uint64_t now); /* a tie-breaker that l
 void worn_told(struct mdm_service *svc); /* ctl_worn.c: by a heartbeat */
 
 /* health.c: sick disks */
-void health_watch(struct mdm_service *svc, uint64_t now);
-void health_forget(struct mdm_service *svc);
 /* The copy of the group there has blocks that are known not to be good. */
 bool health_is_damaged(const struct mdm_service *svc, uint64_t device, uint32_t pg);
 /* The same, but not merely presumed because the device has too many damaged PGs to list. */
@@ -84,7 +79,6 @@ void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q);
 bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room);
 
 /* ctl_members.c */
-void ctl_members(struct mdm_service *svc, uint64_t now);
 /* How many still have to join the cluster, or to go. */
 uint32_t ctl_members_left(struct mdm_service *svc);
 /* Why that one could not take its next step; "" = nothing is known against it. */
@@ -116,7 +110,6 @@ bool groups_told(struct mdm_service *svc, const Pb__Pool *pool);
 void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node);
 
 /* ctl_leave.c */
-void ctl_leave(struct mdm_service *svc, uint64_t now);
 /* It is being removed; but something else was lost since that began, and now thick volumes were
  * promised more than the rest can hold. */
 bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev);
@@ -124,13 +117,10 @@ bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev);
 void leave_note_cramped(struct mdm_service *svc, uint64_t device, uint64_t now);
 /* Whether that has lasted for some seconds. */
 bool leave_lacks_room(struct mdm_service *svc, const Pb__Device *dev);
-void leave_tell(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ctl_maintain.c */
-void ctl_maintain(struct mdm_service *svc, uint64_t now);
 /* The device is away, and its groups are to have two copies meanwhile. */
 bool maintain_protects(const struct mdm_state *st, uint64_t device);
-void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q);
 /* Copies that have not left yet, or are not up to date again. */
 uint32_t maintain_left(struct mdm_service *svc, int kind, uint64_t id);
 

@@ -80,7 +80,7 @@ static bool choose_op(struct mdm_service *svc, uint64_t now, Pb__CmdClock *c)
 	       svc_unix_ms(svc) >= recorded->unix_ms + RECORD_MS;
 }
 
-void ctl_clock(struct mdm_service *svc, uint64_t now)
+static void ctl_clock(struct mdm_service *svc, uint64_t now)
 {
 	Pb__CmdClock c = PB__CMD_CLOCK__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -114,7 +114,8 @@ struct ash_error ctl_clock_resolve(struct mdm_service *svc, const Pb__Admin *r, 
 		mdm_clock_offset_text(offset_ms, text), offset_ms < 0 ? "behind" : "ahead of");
 }
 
-void ctl_clock_health(struct mdm_service *svc, Pb__QueryReply *q)
+/* Sets @q->clock, and warns about skew. */
+static void ctl_clock_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const char *name = mdm_name(svc->st, PB__KIND__KIND_MDM, svc->own_id);
 	Pb__ClockStatus status = PB__CLOCK_STATUS__INIT;
@@ -135,3 +136,8 @@ void ctl_clock_health(struct mdm_service *svc, Pb__QueryReply *q)
 			       name, mdm_clock_offset_text(status.offset_ms, text),
 			       status.offset_ms < 0 ? "behind" : "ahead of");
 }
+
+const struct controller clock_controller = {
+	.tick = ctl_clock,
+	.report = ctl_clock_health,
+};

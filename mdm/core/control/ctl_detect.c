@@ -26,21 +26,13 @@
 /* During an outage, an SDS asks each MDM at intervals of up to 3 s (common/mgmt/mgmt_probe.c). */
 #define SEARCH_MS 3500
 
-void ctl_start(struct mdm_service *svc)
-{
-	uint64_t ended_ns = outage_ended_ns(svc);
+struct svc_detect {
+	uint64_t exited_ns;  /* of the latest exit report; 0 = none */
+	uint64_t search_ns;  /* SDSs may be looking for the leader until then */
+	uint64_t verdict_ns; /* silent SDSs fail by then; 0 = none is due */
+};
 
-	svc->search_ns = ended_ns ? ended_ns + SEARCH_MS * SVC_MS : 0;
-	svc->repaired_version = svc->placed_version = svc->left_version = svc->maintained_version =
-		svc->groups_version = UINT64_MAX;
-	svc->repair_ns = svc->watch_ns = svc->transfer_ns = svc->linked_ns = 0;
-	svc->verdict_ns = 0;
-	svc->transfer_ms = 0;
-	svc->shutdown = (struct svc_shutdown){0};
-	svc->ledger = (struct svc_ledger){0};
-	svc->leader_site = (struct svc_leader_site){0};
-	proposers_reset(svc);
-}
+CONTROLLER_STATE(detect, svc_detect)
 
 static bool has_exited(struct mdm_service *svc, const Pb__Sds *sds)
 {
@@ -126,12 +118,12 @@ bool ctl_has_stopped(struct mdm_service *svc, const Pb__Sds *sds)
 /* The SDS that stopped last, just before the shutdown ended, must fail together with the others. */
 bool ctl_verdicts_deferred(struct mdm_service *svc)
 {
-	if (shutdown_is_pending(svc) || svc->shutdown.version)
+	if (shutdown_is_pending(svc) || shutdown_is_timed(svc))
 		return true;
-	if (!svc->shutdown.ended_ns)
+	if (!shutdown_ended_ns(svc))
 		return false;
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
-		if (sds->up && svc_sds(svc, sds->id)->heard_ns <= svc->shutdown.ended_ns &&
+		if (sds->up && svc_sds(svc, sds->id)->heard_ns <= shutdown_ended_ns(svc) &&
 		    !svc_sds(svc, sds->id)->silent && !has_exited(svc, sds))
 			return true;
 	return false;
@@ -222,7 +214,7 @@ static bool has_restarted(const struct mdm_service *svc, const Pb__Sds *sds)
 /* Every verdict waits for an SDS that may still be searching, so that the dead fail in one step. */
 static bool awaits_search(struct mdm_service *svc, uint64_t now)
 {
-	if (now >= svc->search_ns)
+	if (now >= detect_of(svc)->search_ns)
 		return false;
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		if (sds->up && !svc_sds(svc, sds->id)->heard && !has_exited(svc, sds) &&
@@ -270,8 +262,8 @@ void ctl_detect_exits(struct mdm_service *svc)
 	uint64_t now = svc_now(svc), *list;
 
 	/* By then the heartbeat timeout has decided. */
-	if (!svc->exited_ns ||
-	    now > svc->exited_ns + PATIENCE * svc->st->system->fail_after_ms * SVC_MS ||
+	if (!detect_of(svc)->exited_ns ||
+	    now > detect_of(svc)->exited_ns + PATIENCE * svc->st->system->fail_after_ms * SVC_MS ||
 	    ctl_verdicts_deferred(svc))
 		return;
 	list = ash_xcalloc(svc->st->table[PB__KIND__KIND_SDS].count + 1, sizeof(*list));
@@ -284,7 +276,7 @@ void ctl_detect_exits(struct mdm_service *svc)
 	free(list);
 }
 
-void ctl_detect(struct mdm_service *svc, uint64_t now)
+static void ctl_detect(struct mdm_service *svc, uint64_t now)
 {
 	uint64_t limit = svc->st->system->fail_after_ms * SVC_MS, first = ASH_TIME_NEVER;
 	uint64_t *list = ash_xcalloc(svc->st->table[PB__KIND__KIND_SDS].count, sizeof(*list));
@@ -314,11 +306,11 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 	}
 	if (!count || ctl_verdicts_deferred(svc) || awaits_search(svc, now) ||
 	    (now - first < PATIENCE * limit && !verdict_wanted(svc) && is_no_hurry(svc)))
-		svc->verdict_ns = 0;
-	else if (!svc->verdict_ns)
-		svc->verdict_ns = now + limit; /* others may keep falling silent */
-	if (svc->verdict_ns && (!more || now >= svc->verdict_ns)) {
-		svc->verdict_ns = 0;
+		detect_of(svc)->verdict_ns = 0;
+	else if (!detect_of(svc)->verdict_ns)
+		detect_of(svc)->verdict_ns = now + limit; /* others may keep falling silent */
+	if (detect_of(svc)->verdict_ns && (!more || now >= detect_of(svc)->verdict_ns)) {
+		detect_of(svc)->verdict_ns = 0;
 		MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 			if (awaits_exit(svc, sds, now) && !svc_sds(svc, sds->id)->silent)
 				list[count++] = sds->id;
@@ -329,9 +321,9 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 }
 
 /* After an outage of the MDMs, the map may describe processes that ended long ago. */
-void ctl_detect_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void ctl_detect_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
-	bool searching = svc_now(svc) < svc->search_ns;
+	bool searching = svc_now(svc) < detect_of(svc)->search_ns;
 
 	if (!svc_serves(svc))
 		return;
@@ -353,3 +345,29 @@ void ctl_detect_health(struct mdm_service *svc, Pb__QueryReply *q)
 				sds->name);
 	}
 }
+
+void ctl_detect_note_exit(struct mdm_service *svc, struct svc_sds *known)
+{
+	known->exited_ns = detect_of(svc)->exited_ns = svc_now(svc);
+}
+
+uint64_t ctl_detect_search_end_ns(const struct mdm_service *svc)
+{
+	return detect_of(svc)->search_ns;
+}
+
+static void detect_start(struct mdm_service *svc)
+{
+	uint64_t ended_ns = svc->leader ? outage_ended_ns(svc) : 0;
+
+	detect_of(svc)->search_ns = ended_ns ? ended_ns + SEARCH_MS * SVC_MS : 0;
+}
+
+const struct controller detect_controller = {
+	.state_bytes = sizeof(struct svc_detect),
+	.start = detect_start,
+	.tick = ctl_detect,
+	.before_calls = true,
+	.report = ctl_detect_health,
+	.part = REPORT_OUTAGES,
+};

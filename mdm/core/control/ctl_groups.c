@@ -13,6 +13,12 @@
 #include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/sites.h"
 
+struct svc_groups {
+	uint64_t version; /* of the map that was counted */
+};
+
+CONTROLLER_STATE(groups, svc_groups)
+
 /* It was in sync, and is to be again. One that is new on the device comes from elsewhere. */
 static bool comes_back(const struct mdm_replica *r)
 {
@@ -103,11 +109,11 @@ static void count_rows(struct mdm_service *svc)
 
 void groups_count(struct mdm_service *svc)
 {
-	uint64_t counted = svc->groups_version;
+	uint64_t counted = groups_of(svc)->version;
 
 	if (counted == svc->st->version)
 		return;
-	svc->groups_version = svc->st->version;
+	groups_of(svc)->version = svc->st->version;
 	/* Volumes, snapshots and mappings change no row. */
 	if (counted > svc->st->version || mdm_common_last_change(svc->st) > counted)
 		count_rows(svc);
@@ -138,3 +144,13 @@ bool groups_told(struct mdm_service *svc, const Pb__Pool *pool)
 	}
 	return true;
 }
+
+static void groups_start(struct mdm_service *svc)
+{
+	groups_of(svc)->version = UINT64_MAX;
+}
+
+const struct controller groups_controller = {
+	.state_bytes = sizeof(struct svc_groups),
+	.start = groups_start,
+};

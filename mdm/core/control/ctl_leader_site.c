@@ -14,6 +14,15 @@
 #define STABLE_MS 30000ull
 #define DOUBLINGS_MAX 5u /* of that time, after failed transfers */
 
+struct svc_leader_site {
+	uint64_t member;   /* the manager that should lead instead; 0 = none */
+	uint64_t since_ns; /* since when it has been fit to */
+	uint64_t check_ns;
+	unsigned attempts;
+};
+
+CONTROLLER_STATE(leader_site, svc_leader_site)
+
 /*
  * The site that all stretched pools with a preference prefer, or NULL. Also NULL for a leader at a
  * third location, which hears both sides of a split and can choose the better one.
@@ -68,9 +77,9 @@ static void on_transferred(void *arg, const struct ash_error *err)
 {
 }
 
-void ctl_leader_site(struct mdm_service *svc, uint64_t now)
+static void ctl_leader_site(struct mdm_service *svc, uint64_t now)
 {
-	struct svc_leader_site *own = &svc->leader_site;
+	struct svc_leader_site *own = leader_site_of(svc);
 	const char *site;
 	uint64_t member = 0;
 
@@ -92,3 +101,8 @@ void ctl_leader_site(struct mdm_service *svc, uint64_t now)
 		  site, mdm_name(svc->st, PB__KIND__KIND_MDM, member));
 	svc->port->transfer(svc->port, member, on_transferred, NULL);
 }
+
+const struct controller leader_site_controller = {
+	.state_bytes = sizeof(struct svc_leader_site),
+	.tick = ctl_leader_site,
+};

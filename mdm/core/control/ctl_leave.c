@@ -15,6 +15,12 @@
 #define CRAMPED_MS 4000	    /* a shorter lack of room may be due to space that is being freed */
 #define CRAMPED_GAP_MS 2000 /* without a lack of room, after which it has ended */
 
+struct svc_leave {
+	uint64_t version; /* of the map at the last round */
+};
+
+CONTROLLER_STATE(leave, svc_leave)
+
 /* Who serves the group, or did so last and may just be restarting; 0 = nobody ever did. */
 static uint64_t server_of(const struct mdm_row *row)
 {
@@ -98,14 +104,15 @@ static bool can_go(struct mdm_service *svc, const Pb__Device *dev)
 {
 	if (!seal_shards_left(svc, dev))
 		return has_no_replicas(svc, dev);
-	svc->left_version = UINT64_MAX; /* shards leave without a change of the map */
+	leave_of(svc)->version = UINT64_MAX; /* shards leave without a change of the map */
 	return false;
 }
 
 static void on_removed(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 	if (result)
-		svc->left_version = UINT64_MAX; /* the log did not take it: nothing has changed */
+		leave_of(svc)->version =
+			UINT64_MAX; /* the log did not take it: nothing has changed */
 }
 
 static void propose(struct mdm_service *svc, Pb__Kind kind, uint64_t id)
@@ -131,13 +138,13 @@ static bool has_devices(const struct mdm_state *st, uint64_t sds)
 }
 
 /* One at a time: it is done in no time. */
-void ctl_leave(struct mdm_service *svc, uint64_t now)
+static void ctl_leave(struct mdm_service *svc, uint64_t now)
 {
 	const struct mdm_state *st = svc->st;
 
-	if (!proposer_is_ready(svc, PROPOSER_LEAVE, now) || svc->left_version == st->version)
+	if (!proposer_is_ready(svc, PROPOSER_LEAVE, now) || leave_of(svc)->version == st->version)
 		return;
-	svc->left_version = st->version;
+	leave_of(svc)->version = st->version;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->leaving && can_go(svc, dev)) {
 			propose(svc, PB__KIND__KIND_DEVICE, dev->id);
@@ -199,10 +206,12 @@ static void tell(Pb__QueryReply *q, const char *what, const char *name, const st
 	q->work[q->n_work++] = out;
 }
 
-void leave_tell(struct mdm_service *svc, Pb__QueryReply *q)
+static void leave_tell(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const struct mdm_state *st = svc->st;
 
+	if (!svc_serves(svc))
+		return;
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		struct going g = {0};
 
@@ -222,3 +231,16 @@ void leave_tell(struct mdm_service *svc, Pb__QueryReply *q)
 		tell(q, "device", dev->name, &g);
 	}
 }
+
+static void leave_start(struct mdm_service *svc)
+{
+	leave_of(svc)->version = UINT64_MAX;
+}
+
+const struct controller leave_controller = {
+	.state_bytes = sizeof(struct svc_leave),
+	.start = leave_start,
+	.tick = ctl_leave,
+	.report = leave_tell,
+	.part = REPORT_DATA,
+};

@@ -32,6 +32,12 @@
 /* Peers take longer than this to report an SDS that has died. */
 #define LATE_MS 1000
 
+struct svc_links {
+	uint64_t looked_ns;
+};
+
+CONTROLLER_STATE(links, svc_links)
+
 void links_forget(struct svc_sds *known)
 {
 	known->unheards = 0;
@@ -54,7 +60,7 @@ void links_take(struct mdm_service *svc, struct svc_sds *known, const Pb__Heartb
 {
 	if (!known->told_ns) {
 		known->told_ns = known->heard_ns;
-		svc->repaired_version = UINT64_MAX; /* its groups have waited for that */
+		repair_look_again(svc); /* its groups have waited for that */
 	}
 	if (r->n_silent > known->unheards)
 		known->unheard =
@@ -196,7 +202,7 @@ static void begin_compare(struct mdm_service *svc, struct svc_sds *known, uint64
 {
 	if (!known->cut_peers != !known->torn_ns) {
 		known->torn_ns = known->cut_peers ? now : 0;
-		svc->repaired_version = UINT64_MAX; /* copies may have to go elsewhere, or not */
+		repair_look_again(svc); /* copies may have to go elsewhere, or not */
 	}
 	/* Those of older versions never tell. */
 	known->told = known->counted_ns || now - known->torn_ns >= TELL_MS * SVC_MS;
@@ -222,13 +228,13 @@ static void judge(struct mdm_service *svc, const Pb__Sds *sds, uint64_t now)
 	struct svc_sds *known = svc_sds(svc, sds->id);
 
 	if (ripen(&known->cut, now)) {
-		svc->repaired_version = UINT64_MAX; /* copies can be built there again, or not */
+		repair_look_again(svc); /* copies can be built there again, or not */
 		svc_trace(svc, ASH_LOG_WARN, "event=%s sds=\"%s\" peers=%u",
 			  known->cut.ns ? "sds_cut_off" : "sds_reached_again", sds->name,
 			  known->cut_peers);
 	}
 	if (ripen(&known->yields, now)) {
-		svc->repaired_version = UINT64_MAX;
+		repair_look_again(svc);
 		svc_trace(svc, ASH_LOG_WARN, "event=%s sds=\"%s\" peers=%u clients=%u lost=%u",
 			  known->yields.ns ? "sds_yields" : "sds_yields_no_more", sds->name,
 			  known->cut_peers, known->clients, known->clients_lost);
@@ -237,7 +243,7 @@ static void judge(struct mdm_service *svc, const Pb__Sds *sds, uint64_t now)
 
 void links_look(struct mdm_service *svc, uint64_t now)
 {
-	svc->linked_ns = now;
+	links_of(svc)->looked_ns = now;
 	begin_look(svc);
 	each_link(svc, count_link);
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
@@ -253,7 +259,7 @@ void links_refresh(struct mdm_service *svc)
 {
 	uint64_t now = svc_now(svc);
 
-	if (now - svc->linked_ns >= FRESH_MS * SVC_MS)
+	if (now - links_of(svc)->looked_ns >= FRESH_MS * SVC_MS)
 		links_look(svc, now);
 }
 
@@ -446,3 +452,8 @@ bool links_yields(struct mdm_service *svc, uint64_t device, uint64_t other)
 
 	return a && b && a->yields.ns && gives_way(a, b) && is_broken(svc, a->id, b->id);
 }
+
+const struct controller links_controller = {
+	.state_bytes = sizeof(struct svc_links),
+	.tick = links_look,
+};

@@ -17,6 +17,12 @@
 #define LOOK_MS 250
 #define SDCS_PER_LOOK 16
 
+struct svc_locate {
+	uint64_t last_sdc, look_ns;
+};
+
+CONTROLLER_STATE(locate, svc_locate)
+
 static bool is_address(const ProtobufCBinaryData *ip, const char *source)
 {
 	char text[INET6_ADDRSTRLEN];
@@ -126,9 +132,10 @@ static void update(struct mdm_service *svc, const struct mdm_session *s)
 	proposer_submit(svc, PROPOSER_LOCATE, &cmd, NULL, NULL);
 }
 
-void ctl_locate(struct mdm_service *svc, uint64_t now)
+/* Updates the locations of open mappings, once some pool has read from the nearest replica. */
+static void ctl_locate(struct mdm_service *svc, uint64_t now)
 {
-	struct svc_locate *own = &svc->locate;
+	struct svc_locate *own = locate_of(svc);
 
 	if (!svc->st->system->replica_reads || now < own->look_ns ||
 	    proposer_in_flight(svc, PROPOSER_LOCATE))
@@ -152,7 +159,8 @@ static bool forgoes_nearest_reads(const struct mdm_state *st, const Pb__Mapping 
 	       mdm_pool(st, vol->pool)->read_from == PB__READ_FROM__READ_NEAREST;
 }
 
-void locate_health(struct mdm_service *svc, Pb__QueryReply *q)
+/* Names a volume whose last mapping is still shared, which keeps its reads on the primaries. */
+static void locate_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const struct mdm_state *st = svc->st;
 	struct ash_htab sole = {0}; /* by volume: its mapping, or @st if it has several */
@@ -182,3 +190,9 @@ void locate_health(struct mdm_service *svc, Pb__QueryReply *q)
 			volume, others, volume, mdm_name(st, PB__KIND__KIND_SDC, first->sdc));
 	}
 }
+
+const struct controller locate_controller = {
+	.state_bytes = sizeof(struct svc_locate),
+	.tick = ctl_locate,
+	.report = locate_health,
+};

@@ -62,7 +62,8 @@ static void report_sds(struct mdm_service *svc, const struct snapshot_report *re
 	}
 }
 
-void lost_report(struct mdm_service *svc, Pb__QueryReply *q)
+/* Adds a warning for each volume with lost blocks to a status. */
+static void lost_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	struct ash_htab named = {0};
 
@@ -121,3 +122,8 @@ void lost_tell_differing(struct mdm_service *svc, const Pb__Device *dev,
 		d->differing_number = MAX(d->differing_number, stats->differing[i]->number);
 	}
 }
+
+const struct controller lost_controller = {
+	.report = lost_report,
+	.part = REPORT_DATA,
+};

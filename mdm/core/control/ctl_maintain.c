@@ -12,6 +12,12 @@
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/control/sealing/sealing.h"
 
+struct svc_maintain {
+	uint64_t version; /* of the map at the last round */
+};
+
+CONTROLLER_STATE(maintain, svc_maintain)
+
 bool maintain_protects(const struct mdm_state *st, uint64_t device)
 {
 	const Pb__Device *dev = mdm_device(st, device);
@@ -146,17 +152,17 @@ static const struct svc_work *upkeep(struct mdm_service *svc, const Pb__Sds *sds
 static void on_over(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 	if (result)
-		svc->maintained_version = UINT64_MAX; /* the log did not take it */
+		maintain_of(svc)->version = UINT64_MAX; /* the log did not take it */
 }
 
-void ctl_maintain(struct mdm_service *svc, uint64_t now)
+static void ctl_maintain(struct mdm_service *svc, uint64_t now)
 {
 	const struct mdm_state *st = svc->st;
 
 	if (!proposer_is_ready(svc, PROPOSER_MAINTAIN, now) ||
-	    svc->maintained_version == st->version)
+	    maintain_of(svc)->version == st->version)
 		return;
-	svc->maintained_version = st->version;
+	maintain_of(svc)->version = st->version;
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		upkeep(svc, sds);
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
@@ -166,7 +172,7 @@ void ctl_maintain(struct mdm_service *svc, uint64_t now)
 		if (!sds->maintenance_ends)
 			continue;
 		if (unsettled(svc, sds, now)) {
-			svc->maintained_version =
+			maintain_of(svc)->version =
 				UINT64_MAX; /* a disk may stay away for too long */
 			continue;
 		}
@@ -227,8 +233,10 @@ static bool is_blocked(struct mdm_service *svc, const Pb__Sds *sds)
 	return false;
 }
 
-void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q)
+static void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q)
 {
+	if (!svc_serves(svc))
+		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		const struct svc_work *w = upkeep(svc, sds);
 		uint64_t shards = mdm_sds_is_away(sds)
@@ -254,3 +262,16 @@ void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q)
 		q->work[q->n_work++] = out;
 	}
 }
+
+static void maintain_start(struct mdm_service *svc)
+{
+	maintain_of(svc)->version = UINT64_MAX;
+}
+
+const struct controller maintain_controller = {
+	.state_bytes = sizeof(struct svc_maintain),
+	.start = maintain_start,
+	.tick = ctl_maintain,
+	.report = maintain_tell,
+	.part = REPORT_DATA,
+};

@@ -8,6 +8,22 @@
 
 #define HEAR_MS 500
 
+/* Somebody who was to join or go, and could not yet. */
+#define SVC_MEMBER_TRIES 8
+struct svc_member_try {
+	uint64_t id;
+	struct svc_backoff backoff;
+	char why[ASH_ERROR_TEXT];
+};
+
+struct svc_members {
+	struct svc_member_try tries[SVC_MEMBER_TRIES];
+	uint64_t in_flight;	     /* the member whose step the shell is taking; 0 = none */
+	uint64_t version, listed_ns; /* of the list of members, and since when this MDM knows it */
+};
+
+CONTROLLER_STATE(members, svc_members)
+
 static size_t look(struct mdm_service *svc, struct mdm_peer *ret_peers)
 {
 	if (!svc->port->peers || !svc_serves(svc) || !svc->st->system)
@@ -26,18 +42,18 @@ uint32_t ctl_members_left(struct mdm_service *svc)
 const char *ctl_members_why(const struct mdm_service *svc, uint64_t id)
 {
 	for (size_t i = 0; i < SVC_MEMBER_TRIES; i++)
-		if (id && svc->member_try[i].id == id)
-			return svc->member_try[i].why;
+		if (id && members_of(svc)->tries[i].id == id)
+			return members_of(svc)->tries[i].why;
 	return "";
 }
 
 /* That of @id; else a free one, or the one that waits longest. */
 static struct svc_member_try *try_of(struct mdm_service *svc, uint64_t id)
 {
-	struct svc_member_try *best = &svc->member_try[0];
+	struct svc_member_try *best = &members_of(svc)->tries[0];
 
 	for (size_t i = 0; i < SVC_MEMBER_TRIES; i++) {
-		struct svc_member_try *t = &svc->member_try[i];
+		struct svc_member_try *t = &members_of(svc)->tries[i];
 
 		if (t->id == id)
 			return t;
@@ -52,9 +68,9 @@ static struct svc_member_try *try_of(struct mdm_service *svc, uint64_t id)
 static void on_step(void *arg, const struct ash_error *err)
 {
 	struct mdm_service *svc = arg;
-	struct svc_member_try *t = try_of(svc, svc->member_flying);
+	struct svc_member_try *t = try_of(svc, members_of(svc)->in_flight);
 
-	svc->member_flying = 0;
+	members_of(svc)->in_flight = 0;
 	if (!ash_failed(err)) {
 		memset(t, 0, sizeof(*t));
 		return;
@@ -72,18 +88,18 @@ static bool have_heard(struct mdm_service *svc, uint64_t now)
 	const struct mdm_table *t = &svc->st->table[PB__KIND__KIND_MDM];
 	uint64_t version = t->count ? ((const Pb__MdmMember *)t->obj[0])->version : 0;
 
-	if (version != svc->members_version) {
-		svc->members_version = version;
-		svc->listed_ns = now;
+	if (version != members_of(svc)->version) {
+		members_of(svc)->version = version;
+		members_of(svc)->listed_ns = now;
 	}
-	return now >= svc->listed_ns + HEAR_MS * SVC_MS;
+	return now >= members_of(svc)->listed_ns + HEAR_MS * SVC_MS;
 }
 
-void ctl_members(struct mdm_service *svc, uint64_t now)
+static void ctl_members(struct mdm_service *svc, uint64_t now)
 {
 	struct mdm_step step[MEMBERS_PEERS_MAX];
 	struct mdm_peer peer[MEMBERS_PEERS_MAX];
-	size_t peers = svc->member_flying ? 0 : look(svc, peer), steps;
+	size_t peers = members_of(svc)->in_flight ? 0 : look(svc, peer), steps;
 	bool heard = have_heard(svc, now);
 
 	if (!peers)
@@ -94,8 +110,14 @@ void ctl_members(struct mdm_service *svc, uint64_t now)
 		if (now < try_of(svc, step[i].id)->backoff.until_ns ||
 		    (step[i].kind == MDM_STEP_REMOVE && !heard))
 			continue;
-		svc->member_flying = step[i].id;
+		members_of(svc)->in_flight = step[i].id;
 		svc->port->member_step(svc->port, &step[i], on_step, svc);
 		return;
 	}
 }
+
+const struct controller members_controller = {
+	.state_bytes = sizeof(struct svc_members),
+	.keeps_state = true,
+	.tick = ctl_members,
+};

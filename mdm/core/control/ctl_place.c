@@ -19,6 +19,12 @@
  * its entries: with one device after the other it would grow to a gigabyte. */
 #define REST_MS 10000
 
+struct svc_place {
+	uint64_t version; /* of the map at the last tick */
+};
+
+CONTROLLER_STATE(place, svc_place)
+
 static uint64_t hash_devices(const struct mdm_state *st, const Pb__Pool *pool)
 {
 	uint64_t hash = 1 + mdm_pool_rule_hash(pool) + ((uint64_t)pool->pg_count << 32);
@@ -133,11 +139,11 @@ static void place_pool(struct mdm_service *svc, struct svc_pool *p, const Pb__Po
 	p->dirty = propose_batch(svc, p, pool);
 }
 
-void ctl_place(struct mdm_service *svc, uint64_t now)
+static void ctl_place(struct mdm_service *svc, uint64_t now)
 {
-	bool moved = svc->placed_version != svc->st->version;
+	bool moved = place_of(svc)->version != svc->st->version;
 
-	svc->placed_version = svc->st->version;
+	place_of(svc)->version = svc->st->version;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct svc_pool *p;
 
@@ -159,7 +165,7 @@ bool ctl_place_settled(struct mdm_service *svc, uint64_t id)
 	if (!pool || pool->had_volume)
 		return true;
 	p = svc_pool(svc, id);
-	if (p->dirty || p->flying || svc->placed_version != st->version) {
+	if (p->dirty || p->flying || place_of(svc)->version != st->version) {
 		p->places_wanted = true;
 		return false;
 	}
@@ -171,3 +177,14 @@ bool ctl_place_settled(struct mdm_service *svc, uint64_t id)
 	}
 	return true;
 }
+
+static void place_start(struct mdm_service *svc)
+{
+	place_of(svc)->version = UINT64_MAX;
+}
+
+const struct controller place_controller = {
+	.state_bytes = sizeof(struct svc_place),
+	.start = place_start,
+	.tick = ctl_place,
+};

@@ -24,6 +24,13 @@
 #define READD_MAX_MS 300000
 #define READD_HALF_MS 3600000 /* an hour without accusation halves the delay */
 
+struct svc_repair {
+	uint64_t version; /* of the map at the last round */
+	uint64_t due_ns;  /* of the next round if the map does not change */
+};
+
+CONTROLLER_STATE(repair, svc_repair)
+
 /* ---------------------------------------------------------------- delays */
 
 static void decay(struct svc_dev *dev, uint64_t now)
@@ -485,7 +492,7 @@ static void follow_devices(struct mdm_service *svc, uint64_t now)
 static void on_repaired(struct mdm_service *svc, void *arg, int result,
 			const struct mdm_result *res)
 {
-	svc->repaired_version = UINT64_MAX; /* there may be more to do */
+	repair_look_again(svc); /* there may be more to do */
 }
 
 static void propose(struct repair *r)
@@ -564,14 +571,14 @@ static void forget_work(struct mdm_service *svc, const Pb__Pool *pool)
 		progress_look(svc, &p->work[i], 0);
 }
 
-void ctl_repair(struct mdm_service *svc, uint64_t now)
+static void ctl_repair(struct mdm_service *svc, uint64_t now)
 {
 	struct repair r = {.svc = svc, .now = now};
 
 	if (!proposer_is_ready(svc, PROPOSER_REPAIR, now) ||
-	    (svc->repaired_version == svc->st->version && now < svc->repair_ns))
+	    (repair_of(svc)->version == svc->st->version && now < repair_of(svc)->due_ns))
 		return;
-	svc->repaired_version = svc->st->version;
+	repair_of(svc)->version = svc->st->version;
 	follow_devices(svc, now);
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		const struct svc_sds *known = svc_sds(svc, sds->id);
@@ -588,9 +595,26 @@ void ctl_repair(struct mdm_service *svc, uint64_t now)
 			look_at_pool(&r, pool);
 		else
 			forget_work(svc, pool);
-	svc->repair_ns = r.waiting ? now + LOOK_MS * SVC_MS : ASH_TIME_NEVER;
+	repair_of(svc)->due_ns = r.waiting ? now + LOOK_MS * SVC_MS : ASH_TIME_NEVER;
 	if (r.n)
 		propose(&r);
 	free(r.change);
 	free(r.list);
 }
+
+void repair_look_again(struct mdm_service *svc)
+{
+	repair_of(svc)->version = UINT64_MAX;
+}
+
+void repair_look_by(struct mdm_service *svc, uint64_t ns)
+{
+	if (repair_of(svc)->due_ns > ns)
+		repair_of(svc)->due_ns = ns;
+}
+
+const struct controller repair_controller = {
+	.state_bytes = sizeof(struct svc_repair),
+	.start = repair_look_again,
+	.tick = ctl_repair,
+};

@@ -15,6 +15,16 @@
 #define FIRST_COUNT_NS SECOND_NS /* short leaderships must use up the window too */
 #define COUNT_NS (10 * SECOND_NS)
 
+struct svc_shutdown {
+	uint64_t version;  /* of the shutdown that this leader is timing; 0 = none */
+	uint64_t end_ns;   /* when it expires */
+	uint64_t count_ns; /* when the remaining time is next replicated */
+	uint64_t ended_ns; /* of the previous one */
+	bool blocking_told;
+};
+
+CONTROLLER_STATE(shutdown, svc_shutdown)
+
 static void propose(struct mdm_service *svc, Pb__CmdShutdown *body)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -26,7 +36,7 @@ static void propose(struct mdm_service *svc, Pb__CmdShutdown *body)
 
 static uint32_t left_s(const struct mdm_service *svc, uint64_t now)
 {
-	const struct svc_shutdown *own = &svc->shutdown;
+	const struct svc_shutdown *own = shutdown_of(svc);
 
 	if (!svc->leader || own->version != svc->st->system->shutdown_version)
 		return svc->st->system->shutdown_left_s;
@@ -42,15 +52,16 @@ static void tell_blocking(struct mdm_service *svc, const Pb__Sds *sds, uint64_t 
 		 "SDS \"%s\" has stopped during a shutdown, so I/O to its PGs blocks for up to %s; "
 		 "to fail over now, run `ashlar system shutdown --cancel`",
 		 sds->name, ash_duration_format(left_s(svc, now), left));
-	svc->shutdown.blocking_told = true;
+	shutdown_of(svc)->blocking_told = true;
 	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_ERROR, "SHUTDOWN_BLOCKS_IO", object,
 		       text);
 }
 
-void ctl_shutdown(struct mdm_service *svc, uint64_t now)
+/* Times the window. Runs before the failure detector. */
+static void ctl_shutdown(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__System *system = svc->st->system;
-	struct svc_shutdown *own = &svc->shutdown;
+	struct svc_shutdown *own = shutdown_of(svc);
 	Pb__CmdShutdown body = PB__CMD_SHUTDOWN__INIT;
 
 	if (own->version != system->shutdown_version)
@@ -92,7 +103,7 @@ bool shutdown_defers(struct mdm_service *svc, const Pb__PgChange *change)
 	       ctl_verdicts_deferred(svc);
 }
 
-void shutdown_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void shutdown_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	char left[ASH_QUANTITY_TEXT];
 
@@ -110,3 +121,21 @@ struct ash_error shutdown_resolve(struct mdm_service *svc, const Pb__Admin *r, P
 		return ash_error_make(ASH_E_INVALID, "a shutdown can only be begun or cancelled");
 	return ash_error_ok();
 }
+
+bool shutdown_is_timed(const struct mdm_service *svc)
+{
+	return shutdown_of(svc)->version;
+}
+
+uint64_t shutdown_ended_ns(const struct mdm_service *svc)
+{
+	return shutdown_of(svc)->ended_ns;
+}
+
+const struct controller shutdown_controller = {
+	.state_bytes = sizeof(struct svc_shutdown),
+	.tick = ctl_shutdown,
+	.before_calls = true,
+	.report = shutdown_health,
+	.part = REPORT_OUTAGES,
+};

@@ -37,6 +37,8 @@ struct svc_sideline {
 	bool due;
 };
 
+CONTROLLER_STATE(sideline, svc_sideline)
+
 /* What is to happen to a device. */
 struct step {
 	bool wanted;
@@ -44,13 +46,6 @@ struct step {
 	bool by_server;
 	const char *reason;
 };
-
-static struct svc_sideline *context(struct mdm_service *svc)
-{
-	if (!svc->sideline)
-		svc->sideline = ash_xcalloc(1, sizeof(*svc->sideline));
-	return svc->sideline;
-}
 
 static void free_values(struct ash_htab *table)
 {
@@ -61,13 +56,9 @@ static void free_values(struct ash_htab *table)
 	ash_htab_done(table);
 }
 
-void sideline_forget(struct mdm_service *svc)
+static void sideline_forget(struct mdm_service *svc)
 {
-	if (!svc->sideline)
-		return;
-	free_values(&svc->sideline->timers);
-	free(svc->sideline);
-	svc->sideline = NULL;
+	free_values(&sideline_of(svc)->timers);
 }
 
 /* ---------------------------------------------------------------- time */
@@ -83,7 +74,7 @@ static uint64_t stored_age_s(struct mdm_service *svc, const Pb__Sideline *s)
  * restart it. NULL if the device has had no record under this leader. */
 static struct stage_timer *timer_of(struct mdm_service *svc, const Pb__Device *dev, uint64_t now)
 {
-	struct svc_sideline *ctx = context(svc);
+	struct svc_sideline *ctx = sideline_of(svc);
 	struct stage_timer *t = ash_htab_get(&ctx->timers, dev->id);
 	uint64_t version = dev->sideline ? dev->sideline->since_version : 0;
 
@@ -231,8 +222,7 @@ static void hasten_rivals(struct mdm_service *svc, const Pb__Device *dev, uint64
 
 static void on_stepped(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	if (svc->sideline)
-		svc->sideline->due |= !result && !ash_failed(&res->err);
+	sideline_of(svc)->due |= !result && !ash_failed(&res->err);
 }
 
 /* The devices of a slow SDS take their steps together, so that there is one event. */
@@ -271,13 +261,13 @@ static void propose(struct mdm_service *svc, const Pb__Device *first, struct ste
 	free(c.devices);
 }
 
-void ctl_sideline(struct mdm_service *svc, uint64_t now)
+static void ctl_sideline(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_sideline *ctx;
 
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_LOCALITY))
 		return;
-	ctx = context(svc);
+	ctx = sideline_of(svc);
 	if (ctx->rated_ns != slow_devices_rated_ns(svc)) {
 		ctx->rated_ns = slow_devices_rated_ns(svc);
 		MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
@@ -353,3 +343,9 @@ void sideline_tell(struct mdm_service *svc, Pb__QueryReply *q)
 				       sds, dev->sideline->times, next, dev->name);
 	}
 }
+
+const struct controller sideline_controller = {
+	.state_bytes = sizeof(struct svc_sideline),
+	.release = sideline_forget,
+	.tick = ctl_sideline,
+};

@@ -15,6 +15,14 @@
 #define TRANSFER_MS 1000
 #define TRANSFER_MAX_MS 30000
 
+struct svc_watch {
+	uint64_t due_ns;
+	uint64_t transfer_ns; /* a tie-breaker's next attempt to transfer the leadership */
+	uint32_t transfer_ms;
+};
+
+CONTROLLER_STATE(watch, svc_watch)
+
 void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity severity,
 		    const char *code, const char *fmt, ...)
 {
@@ -30,11 +38,11 @@ void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity 
 	proposer_raise(svc, PROPOSER_EVENT, severity, code, object, text);
 }
 
-void ctl_watch(struct mdm_service *svc, uint64_t now)
+static void ctl_watch(struct mdm_service *svc, uint64_t now)
 {
-	if (now < svc->watch_ns)
+	if (now < watch_of(svc)->due_ns)
 		return;
-	svc->watch_ns = now + WATCH_MS * SVC_MS;
+	watch_of(svc)->due_ns = now + WATCH_MS * SVC_MS;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		room_watch(svc, pool);
 		ledger_watch(svc, pool);
@@ -50,11 +58,18 @@ static void on_handed(void *arg, const struct ash_error *err)
 /* The shell picks an MDM that was heard lately, by its log, and brings it up to date. */
 void ctl_hand_on(struct mdm_service *svc, uint64_t now)
 {
-	if (now < svc->transfer_ns || !svc->port->transfer)
+	struct svc_watch *own = watch_of(svc);
+
+	if (now < own->transfer_ns || !svc->port->transfer)
 		return;
-	svc->transfer_ms = svc->transfer_ms ? 2 * svc->transfer_ms : TRANSFER_MS;
-	if (svc->transfer_ms > TRANSFER_MAX_MS)
-		svc->transfer_ms = TRANSFER_MAX_MS;
-	svc->transfer_ns = now + svc->transfer_ms * SVC_MS;
+	own->transfer_ms = own->transfer_ms ? 2 * own->transfer_ms : TRANSFER_MS;
+	if (own->transfer_ms > TRANSFER_MAX_MS)
+		own->transfer_ms = TRANSFER_MAX_MS;
+	own->transfer_ns = now + own->transfer_ms * SVC_MS;
 	svc->port->transfer(svc->port, 0, on_handed, NULL);
 }
+
+const struct controller watch_controller = {
+	.state_bytes = sizeof(struct svc_watch),
+	.tick = ctl_watch,
+};

@@ -1,14 +1,21 @@
 // SPDX-License-Identifier: MIT
+/* Opens and closes the pools' time windows by cluster time. */
 #include <inttypes.h>
 #include <sys/param.h>
 
 #include "common/map/window.h"
 #include "mdm/core/control/sealing/sealing.h"
-#include "mdm/core/control/windows.h"
+#include "mdm/core/leader/leader.h"
 #include "mdm/core/state/reasons.h"
 
 #define LOOK_MS 1000
 #define DAY_S 86400
+
+struct svc_windows {
+	uint64_t due_ns;
+};
+
+CONTROLLER_STATE(windows, svc_windows)
 
 /* Chunks turn cold all the time, so a window is too short only if it never cleared the backlog. */
 static void follow_sealing(struct mdm_service *svc, const Pb__Pool *pool, bool open,
@@ -50,14 +57,14 @@ static bool follow(struct mdm_service *svc, const Pb__Pool *pool)
 	return true;
 }
 
-void ctl_windows(struct mdm_service *svc, uint64_t now)
+static void ctl_windows(struct mdm_service *svc, uint64_t now)
 {
-	if (now < svc->windows_ns || !proposer_is_ready(svc, PROPOSER_WINDOWS, now))
+	if (now < windows_of(svc)->due_ns || !proposer_is_ready(svc, PROPOSER_WINDOWS, now))
 		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (pool->windows && pool->windows->state && follow(svc, pool))
 			return;
-	svc->windows_ns = now + LOOK_MS * SVC_MS;
+	windows_of(svc)->due_ns = now + LOOK_MS * SVC_MS;
 }
 
 /* Of the device with the most to scrub, at the bandwidth limit; 0 if the window does not matter. */
@@ -75,7 +82,8 @@ static uint64_t pass_seconds(struct mdm_service *svc, const Pb__Pool *pool)
 	return (bytes >> 10) * ASH_WEEK_MINUTES / pool->scrub->bw_kib_per_s / minutes;
 }
 
-void windows_health(struct mdm_service *svc, Pb__QueryReply *q)
+/* Warns of windows that are too short. q->pools must be set. */
+static void windows_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	for (size_t i = 0; svc_serves(svc) && i < q->n_pools; i++) {
 		const Pb__Pool *pool = mdm_pool(svc->st, q->pools[i]->pool);
@@ -100,3 +108,10 @@ void windows_health(struct mdm_service *svc, Pb__QueryReply *q)
 		mdm_reasons_qualify_pool(svc->st, q, first, pool);
 	}
 }
+
+const struct controller windows_controller = {
+	.state_bytes = sizeof(struct svc_windows),
+	.tick = ctl_windows,
+	.report = windows_health,
+	.part = REPORT_LAST,
+};

@@ -81,8 +81,5 @@ bool worn_any(const struct mdm_service *svc)
 /* Nothing else may bring about another round. */
 void worn_told(struct mdm_service *svc)
 {
-	uint64_t soon = svc_now(svc) + LOOK_MS * SVC_MS;
-
-	if (svc->repair_ns > soon)
-		svc->repair_ns = soon;
+	repair_look_by(svc, svc_now(svc) + LOOK_MS * SVC_MS);
 }

@@ -9,6 +9,12 @@
 #define CHECK_MS 1000
 #define BATCH_MAX 64
 
+struct svc_device_identity {
+	uint64_t due_ns;
+};
+
+CONTROLLER_STATE(device_identity, svc_device_identity)
+
 void device_identity_note(struct mdm_service *svc, uint64_t sds, const Pb__FoundDevice *found)
 {
 	const Pb__Device *dev = found->device ? mdm_device(svc->st, found->device)
@@ -23,12 +29,12 @@ void device_identity_note(struct mdm_service *svc, uint64_t sds, const Pb__Found
 	snprintf(identity->serial, sizeof(identity->serial), "%s", found->serial);
 }
 
-void device_identity_tick(struct mdm_service *svc, uint64_t now)
+static void device_identity_tick(struct mdm_service *svc, uint64_t now)
 {
-	if (now < svc->identities_ns || proposer_in_flight(svc, PROPOSER_IDENTITY) ||
+	if (now < device_identity_of(svc)->due_ns || proposer_in_flight(svc, PROPOSER_IDENTITY) ||
 	    !mdm_gate_enabled(svc->st, ASH_GATE_DEVICE_DETAILS))
 		return;
-	svc->identities_ns = now + CHECK_MS * SVC_MS;
+	device_identity_of(svc)->due_ns = now + CHECK_MS * SVC_MS;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
 		Pb__CmdDeviceIdentity c = PB__CMD_DEVICE_IDENTITY__INIT;
@@ -48,3 +54,8 @@ void device_identity_tick(struct mdm_service *svc, uint64_t now)
 		proposer_submit(svc, PROPOSER_IDENTITY, &cmd, NULL, NULL);
 	}
 }
+
+const struct controller device_identity_controller = {
+	.state_bytes = sizeof(struct svc_device_identity),
+	.tick = device_identity_tick,
+};

@@ -11,6 +11,5 @@
 
 /* SDS @sds has reported @found as open. */
 void device_identity_note(struct mdm_service *svc, uint64_t sds, const Pb__FoundDevice *found);
-void device_identity_tick(struct mdm_service *svc, uint64_t now);
 
 #endif

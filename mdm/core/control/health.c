@@ -33,6 +33,13 @@
 #define TIMEOUT_ERRORS 10u /* weight of a timeout in DeviceStats.recent_errors */
 #define OTHERS_MIN 2u	   /* fault units that must remain beside the device's */
 
+struct svc_disk_health {
+	struct ash_htab devices; /* struct svc_health */
+	uint64_t due_ns;
+};
+
+CONTROLLER_STATE(disk_health, svc_disk_health)
+
 /* Something that a device counts, and that is told when it grows. */
 struct svc_count {
 	uint64_t seen, told_ns;
@@ -72,27 +79,25 @@ static uint32_t setting(const struct look *l, const char *name)
 
 static struct svc_health *health_of(struct mdm_service *svc, uint64_t id)
 {
-	struct svc_health *h = ash_htab_get(&svc->health, id);
+	struct svc_health *h = ash_htab_get(&disk_health_of(svc)->devices, id);
 
 	if (!h) {
 		h = ash_xcalloc(1, sizeof(*h));
 		h->id = id;
-		if (ash_htab_put(&svc->health, id, h))
+		if (ash_htab_put(&disk_health_of(svc)->devices, id, h))
 			abort();
 	}
 	return h;
 }
 
-void health_forget(struct mdm_service *svc)
+static void health_forget(struct mdm_service *svc)
 {
 	struct svc_health *h;
 	size_t at = 0;
 
-	while ((h = ash_htab_next(&svc->health, &at, NULL)))
+	while ((h = ash_htab_next(&disk_health_of(svc)->devices, &at, NULL)))
 		free(h);
-	ash_htab_done(&svc->health);
-	memset(&svc->health, 0, sizeof(svc->health));
-	svc->health_ns = 0;
+	ash_htab_done(&disk_health_of(svc)->devices);
 }
 
 /* ---------------------------------------------------------------- samples */
@@ -414,14 +419,14 @@ static void report(struct look *l, struct sample *x)
 
 /* ---------------------------------------------------------------- for others */
 
-void health_watch(struct mdm_service *svc, uint64_t now)
+static void health_watch(struct mdm_service *svc, uint64_t now)
 {
 	struct look l = {.svc = svc, .now = now};
 	size_t most = svc->st->table[PB__KIND__KIND_DEVICE].count + 1;
 
-	if (now < svc->health_ns)
+	if (now < disk_health_of(svc)->due_ns)
 		return;
-	svc->health_ns = now + LOOK_MS * SVC_MS;
+	disk_health_of(svc)->due_ns = now + LOOK_MS * SVC_MS;
 	l.s = ash_xcalloc(most, sizeof(*l.s));
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		l.pool = pool;
@@ -492,3 +497,9 @@ bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *tex
 		return slow_text(svc, dev, text, room);
 	return true;
 }
+
+const struct controller disk_health_controller = {
+	.state_bytes = sizeof(struct svc_disk_health),
+	.release = health_forget,
+	.tick = health_watch,
+};

@@ -9,17 +9,12 @@
 
 /* The answer to the query "agents". */
 void agents_list(struct mdm_service *svc, Pb__QueryReply *q);
-/* For the status: warnings, and of each accepted server the name and the health of its disks. */
-void agents_health(struct mdm_service *svc, Pb__QueryReply *q);
-/* Warns of the gateways' certificates. q->servers must be set. */
-void server_health_certificates(struct mdm_service *svc, Pb__QueryReply *q);
 /* Sets s->why of an unreachable member, if its agent knows more. */
 void server_health_explain_mdm(struct mdm_service *svc, Pb__MdmStatus *s);
 /* A copy of a process's report with bounded, printable texts. NULL for NULL. */
 Pb__Machine *census_clean_report(const Pb__Machine *report);
 /* Sets q->servers. */
 void servers_report(struct mdm_service *svc, Pb__QueryReply *q);
-void servers_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ---------------------------------------------------------------- backups */
 
@@ -28,13 +23,9 @@ void backups_tick(struct mdm_service *svc, uint64_t unix_s);
 void backups_missed(struct mdm_service *svc, uint64_t policy, const char *error);
 /* Adds the targets and jobs to @q. */
 void backups_list(struct mdm_service *svc, Pb__QueryReply *q);
-/* The same, with warnings and each volume's last backup. Follows the reports of the pools. */
-void backups_report(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ---------------------------------------------------------------- caches */
 
-/* A cache has one reason for all its devices. Its object is the first device that it affects. */
-void media_health_report(const struct mdm_service *svc, Pb__QueryReply *q);
 /* The end of the reason for a device that needs a cache which was removed by force. */
 void media_health_former_cache(const struct mdm_state *st, const Pb__Device *dev, char *text,
 			       size_t room);
@@ -48,8 +39,6 @@ void media_reports_take(struct mdm_service *svc, const Pb__Device *dev,
 void service_levels_take(struct mdm_service *svc, const Pb__IoReport *report);
 /* Call periodically. Raises events, and divides minimums among the active mappings. */
 void service_levels_watch(struct mdm_service *svc);
-/* Adds health reasons, and completes the volumes and pools that @q has. */
-void service_levels_report(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ---------------------------------------------------------------- drills */
 
@@ -68,10 +57,6 @@ void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,
  * Return: ASH_E_STATE while @cmd has to wait for the targets.
  */
 struct ash_error drill_give_way(struct mdm_service *svc, const Pb__Command *cmd);
-/* Adds a reason for each fault set or site whose SDSs are all down. */
-void drill_tell_units_down(struct mdm_service *svc, Pb__QueryReply *q);
-/* Adds the running drill and the schedules, and marks the reasons that the drill causes. */
-void drill_status(struct mdm_service *svc, Pb__QueryReply *q);
 /* The queries "drills", and "drill" with @id. */
 void drill_history(struct mdm_service *svc, Pb__QueryReply *q);
 struct ash_error drill_report(struct mdm_service *svc, uint64_t id, Pb__QueryReply *q);
@@ -79,8 +64,6 @@ struct ash_error drill_report(struct mdm_service *svc, uint64_t id, Pb__QueryRep
 /* ---------------------------------------------------------------- estimates */
 
 void space_parts_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);
-/* Divides the used space of each pool of @q, and adds up the parts. */
-void space_parts_report(struct mdm_service *svc, Pb__QueryReply *q);
 void estimate_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);
 /* The orders are valid until the next call of this module. */
 void estimate_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply);
@@ -96,7 +79,6 @@ void replication_report(struct mdm_service *svc, Pb__QueryReply *q, bool detaile
 
 /* @report: borrowed; may be NULL. */
 void data_keys_heartbeat(struct svc_sds *known, const Pb__DataAuthReport *report);
-void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply);
 /* A new session must get its keys before its first map: an SDS without keys admits everybody. */
 void data_keys_push(struct mdm_session *s);
 void data_keys_push_changes(struct mdm_service *svc);
@@ -106,14 +88,5 @@ bool encryption_is_supported(const struct mdm_session *s);
 struct ash_error encryption_check_open(const struct mdm_session *s);
 /* Whether @sds has lost its peers because encryption is required. */
 bool encryption_refuses_sds(const struct mdm_service *svc, uint64_t sds);
-void encryption_health(struct mdm_service *svc, Pb__QueryReply *reply);
-/* Warns while a rotation waits, and about the holders and the backup that one left behind. */
-void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q);
-
-/* ---------------------------------------------------------------- targets */
-
-void floating_health(struct mdm_service *svc, Pb__QueryReply *q);
-void stranded_health(struct mdm_service *svc, Pb__QueryReply *q);
-void targets_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

@@ -79,7 +79,8 @@ void latency_reports_take(struct mdm_service *svc, const Pb__Device *dev)
 		       message);
 }
 
-void latency_reports_reasons(const struct mdm_service *svc, Pb__QueryReply *q)
+/* One warning for each pool that has such devices. */
+static void latency_reports_reasons(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	char message[MESSAGE_BYTES];
 
@@ -91,3 +92,7 @@ void latency_reports_reasons(const struct mdm_service *svc, Pb__QueryReply *q)
 		mdm_reasons_qualify_pool(svc->st, q, q->n_reasons - 1, pool);
 	}
 }
+
+const struct controller latency_controller = {
+	.report = latency_reports_reasons,
+};

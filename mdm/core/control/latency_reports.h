@@ -7,7 +7,5 @@
 
 /* After a heartbeat has updated the record of @dev: raises the event, if it is due. */
 void latency_reports_take(struct mdm_service *svc, const Pb__Device *dev);
-/* One warning for each pool that has such devices. */
-void latency_reports_reasons(const struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

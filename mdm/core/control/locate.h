@@ -15,9 +15,5 @@ struct locate_result {
 /* @s: of an existing SDC. @known: the last result, which counts for disconnected SDSs; or NULL. */
 void locate_client(const struct mdm_session *s, const Pb__Location *known,
 		   struct locate_result *ret_found);
-/* Updates the locations of open mappings, once some pool has read from the nearest replica. */
-void ctl_locate(struct mdm_service *svc, uint64_t now);
-/* Names a volume whose last mapping is still shared, which keeps its reads on the primaries. */
-void locate_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

@@ -127,7 +127,8 @@ uint64_t loss_health_shortfall(struct mdm_service *svc, const Pb__Pool *pool,
 	return outlook.missing_bytes;
 }
 
-void loss_health(struct mdm_service *svc, Pb__QueryReply *q)
+/* Warns of a fault unit whose loss the cluster could not bear. @q has the pools' capacities. */
+static void loss_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	Pb__Map map = loss_health_map(svc->st);
 	struct ash_losses *losses;
@@ -141,3 +142,8 @@ void loss_health(struct mdm_service *svc, Pb__QueryReply *q)
 		warn_quorum(losses, map.n_mdms, q);
 	ash_losses_free(losses);
 }
+
+const struct controller loss_controller = {
+	.report = loss_health,
+	.part = REPORT_DATA,
+};

@@ -4,8 +4,6 @@
 
 #include "mdm/core/control/control.h"
 
-/* Warns of a fault unit whose loss the cluster could not bear. @q has the pools' capacities. */
-void loss_health(struct mdm_service *svc, Pb__QueryReply *q);
 /*
  * The capacity that the working devices lack to restore every replica of @pool; 0 if they have it,
  * or if that cannot be told. @s: has the counts of its PGs.

@@ -288,7 +288,8 @@ static void watch_pool(struct svc_outage *o, const Pb__Pool *pool, uint64_t now)
 			    pool->name);
 }
 
-void outage_tick(struct mdm_service *svc, uint64_t now)
+/* On a leader that serves. */
+static void outage_tick(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_outage *o = svc->outage;
 
@@ -350,3 +351,7 @@ void outage_done(struct mdm_service *svc)
 	ash_pb_free(svc->outage->notice);
 	free(svc->outage);
 }
+
+const struct controller outage_controller = {
+	.tick = outage_tick,
+};

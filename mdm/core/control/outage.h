@@ -17,8 +17,6 @@ void outage_done(struct mdm_service *svc);
 void outage_role(struct mdm_service *svc, bool was_leader);
 /* On a new leader: when the last outage that outlasted an election ended; 0 if there was none. */
 uint64_t outage_ended_ns(struct mdm_service *svc);
-/* On a leader that serves. */
-void outage_tick(struct mdm_service *svc, uint64_t now);
 /* The local notice, if it is newer than *@cursor, which is then advanced. Borrowed. */
 const Pb__Event *outage_next_notice(const struct mdm_service *svc, uint64_t *cursor);
 

@@ -21,6 +21,12 @@
 
 /* ---------------------------------------------------------------- sequence numbers */
 
+struct svc_rollback {
+	uint64_t due_ns; /* the next replication of the labels' sequence numbers */
+};
+
+CONTROLLER_STATE(rollback, svc_rollback)
+
 /* What this leader has heard of the device's current incarnation. */
 static const struct svc_label *heard(const struct mdm_service *svc, const Pb__Device *dev)
 {
@@ -191,14 +197,16 @@ static void propose_labels(struct mdm_service *svc, Pb__CmdLabelSeqs *body)
 	free(body->labels);
 }
 
-void rollback_tick(struct mdm_service *svc, uint64_t now)
+/* Replicates what was heard, when it is due. */
+static void rollback_tick(struct mdm_service *svc, uint64_t now)
 {
 	size_t most = svc->st->table[PB__KIND__KIND_DEVICE].count + 1;
 	Pb__CmdLabelSeqs body = PB__CMD_LABEL_SEQS__INIT;
 
-	if (now < svc->label_seqs_ns || !mdm_gate_enabled(svc->st, ASH_GATE_ROLLBACK_DETECTION))
+	if (now < rollback_of(svc)->due_ns ||
+	    !mdm_gate_enabled(svc->st, ASH_GATE_ROLLBACK_DETECTION))
 		return;
-	svc->label_seqs_ns = now + REPLICATE_MS * SVC_MS;
+	rollback_of(svc)->due_ns = now + REPLICATE_MS * SVC_MS;
 	body.labels = ash_xcalloc(most, sizeof(Pb__LabelSeq *));
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		refuse_if_reverted(svc, dev);
@@ -474,3 +482,8 @@ bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, P
 		       advice(svc, dev), *ways ? ". To go on without the original, " : "", ways);
 	return true;
 }
+
+const struct controller rollback_controller = {
+	.state_bytes = sizeof(struct svc_rollback),
+	.tick = rollback_tick,
+};

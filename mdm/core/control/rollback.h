@@ -15,8 +15,6 @@
 void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *stats);
 /* Takes the numbers that a registering SDS has kept, and fails devices that they prove older. */
 void rollback_witnessed(struct mdm_service *svc, const Pb__SdsRegister *r);
-/* Replicates what was heard, when it is due. */
-void rollback_tick(struct mdm_service *svc, uint64_t now);
 /* Replicates the numbers that come with the joins of @batch. Call it before proposing @batch. */
 void rollback_before_joins(struct mdm_service *svc, const Pb__CmdPgBatch *batch);
 

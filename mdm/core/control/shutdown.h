@@ -17,14 +17,15 @@ static inline bool shutdown_is_pending(const struct mdm_service *svc)
 	return svc->st->system && svc->st->system->shutdown_version;
 }
 
-/* Times the window. Runs before the failure detector. */
-void ctl_shutdown(struct mdm_service *svc, uint64_t now);
 /* Proposes the end of the pending shutdown, because @sds registers as a new process. */
 void shutdown_note_restart(struct mdm_service *svc, uint64_t sds);
 /* Whether a reported change has to wait for the end of the shutdown. */
 bool shutdown_defers(struct mdm_service *svc, const Pb__PgChange *change);
-void shutdown_health(struct mdm_service *svc, Pb__QueryReply *q);
 /* The descriptor's resolve function. */
 struct ash_error shutdown_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
+/* This leader is timing a shutdown, or has yet to notice its end. */
+bool shutdown_is_timed(const struct mdm_service *svc);
+/* When the last one ended under this leader, or 0. */
+uint64_t shutdown_ended_ns(const struct mdm_service *svc);
 
 #endif

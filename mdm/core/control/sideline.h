@@ -13,8 +13,6 @@
 #include "mdm/core/leader/leader.h"
 #include "mdm/core/state/sideline.h"
 
-void ctl_sideline(struct mdm_service *svc, uint64_t now);
-void sideline_forget(struct mdm_service *svc);
 /* The cause is known to be gone: the device's trial begins once its rating can show that. */
 void sideline_retry_soon(struct mdm_service *svc, const Pb__Device *dev);
 /* Adds a reason for each sidelined device or SDS. */

@@ -40,6 +40,8 @@ struct svc_slow {
 	uint64_t rated_ns, servers_ns;
 };
 
+CONTROLLER_STATE(slow, svc_slow)
+
 /* A device of the pool that is up. */
 struct rated {
 	const Pb__Device *dev;
@@ -72,34 +74,23 @@ struct look {
 
 /* ---------------------------------------------------------------- records */
 
-static struct svc_slow *context(struct mdm_service *svc)
-{
-	if (!svc->slow)
-		svc->slow = ash_xcalloc(1, sizeof(*svc->slow));
-	return svc->slow;
-}
-
-void slow_devices_forget(struct mdm_service *svc)
+static void slow_devices_forget(struct mdm_service *svc)
 {
 	void *record;
 
-	if (!svc->slow)
-		return;
-	for (size_t at = 0; (record = ash_htab_next(&svc->slow->records, &at, NULL));)
+	for (size_t at = 0; (record = ash_htab_next(&slow_of(svc)->records, &at, NULL));)
 		free(record);
-	ash_htab_done(&svc->slow->records);
-	free(svc->slow);
-	svc->slow = NULL;
+	ash_htab_done(&slow_of(svc)->records);
 }
 
 uint64_t slow_devices_rated_ns(const struct mdm_service *svc)
 {
-	return svc->slow ? svc->slow->rated_ns : 0;
+	return slow_of(svc)->rated_ns;
 }
 
 struct slow_device *slow_device_find(const struct mdm_service *svc, uint64_t device)
 {
-	return svc->slow ? ash_htab_get(&svc->slow->records, device) : NULL;
+	return ash_htab_get(&slow_of(svc)->records, device);
 }
 
 struct slow_device *slow_device_of(struct mdm_service *svc, uint64_t device)
@@ -109,7 +100,7 @@ struct slow_device *slow_device_of(struct mdm_service *svc, uint64_t device)
 	if (slow)
 		return slow;
 	slow = ash_xcalloc(1, sizeof(*slow));
-	if (ash_htab_put(&context(svc)->records, device, slow))
+	if (ash_htab_put(&slow_of(svc)->records, device, slow))
 		abort();
 	return slow;
 }
@@ -481,9 +472,10 @@ static void rate_pools(struct mdm_service *svc, uint64_t now)
 	}
 }
 
-void slow_devices_tick(struct mdm_service *svc, uint64_t now)
+/* Rates all devices every SLOW_LOOK_MS. */
+static void slow_devices_tick(struct mdm_service *svc, uint64_t now)
 {
-	struct svc_slow *ctx = context(svc);
+	struct svc_slow *ctx = slow_of(svc);
 
 	if (now >= ctx->servers_ns) {
 		ctx->servers_ns = now + SERVER_LOOK_MS * SVC_MS;
@@ -494,3 +486,9 @@ void slow_devices_tick(struct mdm_service *svc, uint64_t now)
 	ctx->rated_ns = now;
 	rate_pools(svc, now);
 }
+
+const struct controller slow_controller = {
+	.state_bytes = sizeof(struct svc_slow),
+	.release = slow_devices_forget,
+	.tick = slow_devices_tick,
+};

@@ -59,9 +59,6 @@ struct slow_device {
 	uint64_t hasten_ns; /* from when it may again bring another's trial forward */
 };
 
-/* Rates all devices every SLOW_LOOK_MS. */
-void slow_devices_tick(struct mdm_service *svc, uint64_t now);
-void slow_devices_forget(struct mdm_service *svc);
 /* When they were last rated; 0 = never. */
 uint64_t slow_devices_rated_ns(const struct mdm_service *svc);
 /* Made if missing. */

@@ -16,6 +16,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/leader/absence.h"
 #include "mdm/core/leader/clock.h"
+#include "mdm/core/leader/controller.h"
 #include "mdm/core/leader/iostat.h"
 #include "mdm/core/leader/principal.h"
 #include "mdm/core/leader/proposer.h"
@@ -202,14 +203,6 @@ struct thick_totals {
 	uint64_t version;	      /* of the map in which those were last found changed */
 };
 
-struct svc_ledger {
-	uint64_t update_ns;			/* the next */
-	uint64_t layout_version, thick_version; /* pg_usage.c: of the maps that it last followed */
-	bool totals_are_current;
-	bool stale; /* an admitted command was applied since the last update */
-	bool known; /* all SDSs have reported to this leader */
-};
-
 struct svc_dev {
 	uint64_t id;
 	bool usable;
@@ -355,43 +348,6 @@ struct svc_call {
 	struct mdm_principal principal;
 };
 
-/* Somebody who was to join or go, and could not yet. */
-#define SVC_MEMBER_TRIES 8
-struct svc_member_try {
-	uint64_t id;
-	struct svc_backoff backoff;
-	char why[ASH_ERROR_TEXT];
-};
-
-/* ctl_regroup.c */
-struct svc_regroup {
-	uint64_t since_ns;   /* first tick of this leadership */
-	uint64_t queue_ns;   /* next look at queued migrations and at PG counts */
-	size_t reserved_for; /* number of migrations at the last one */
-};
-
-/* ctl_shutdown.c */
-struct svc_shutdown {
-	uint64_t version;  /* of the shutdown that this leader is timing; 0 = none */
-	uint64_t end_ns;   /* when it expires */
-	uint64_t count_ns; /* when the remaining time is next replicated */
-	uint64_t ended_ns; /* of the previous one */
-	bool blocking_told;
-};
-
-/* ctl_leader_site.c */
-struct svc_leader_site {
-	uint64_t member;   /* the manager that should lead instead; 0 = none */
-	uint64_t since_ns; /* since when it has been fit to */
-	uint64_t check_ns;
-	unsigned attempts;
-};
-
-/* ctl_locate.c */
-struct svc_locate {
-	uint64_t last_sdc, look_ns;
-};
-
 /* push.c: sessions that wait for a map, the most urgent first. */
 enum { SVC_PUSH_SDS, SVC_PUSH_SDC, SVC_PUSH_SDS_WHOLE, SVC_PUSH_SDC_WHOLE, SVC_PUSH_QUEUES };
 
@@ -416,61 +372,15 @@ struct mdm_service {
 	struct svc_push_queue push_queue[SVC_PUSH_QUEUES];
 	uint64_t whole_ns;	       /* when a whole map was last pushed */
 	struct mdm_map_packer *packer; /* state/packed_map.h */
-	uint64_t exited_ns;	       /* of the latest exit report; 0 = none */
-	uint64_t search_ns;  /* ctl_detect.c: SDSs may be looking for the leader until then */
-	uint64_t verdict_ns; /* ctl_detect.c: silent SDSs fail by then; 0 = none is due */
-	uint64_t maps_ns;    /* that registrations have spent on maps since the last pushes */
+	uint64_t maps_ns; /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
-	struct ash_htab space_reports;	 /* control/estimates/space_parts.c */
-	struct svc_estimates *estimates; /* control/estimates/estimates.c; NULL until needed */
-	struct svc_snapshots *snapshots; /* control/snapshots/snapshots.h; NULL until needed */
-	struct svc_targets *targets;	 /* control/targets/targets.h; NULL until needed */
-	struct svc_replication
-		*replication;	       /* control/replication/replication.h; NULL until needed */
-	struct svc_seal *seal;	       /* control/sealing/sealing.h; NULL until needed */
-	struct svc_drills *drills;     /* control/drills/drills.h; NULL until needed */
-	struct svc_slow *slow;	       /* control/slow_devices.c; NULL until needed */
-	struct svc_sideline *sideline; /* control/ctl_sideline.c; NULL until needed */
-	struct svc_servers *servers;   /* control/servers.c; NULL until needed */
-	struct svc_operations *operations; /* request/agents/svc_operation.c; NULL until needed */
-	struct svc_agents *agents;	   /* NULL until needed */
 	struct mdm_iostat iostat;
-	struct ash_htab acknowledged;				/* request/acknowledge.c */
-	struct ash_htab confirmed_fences, confirmed_tombstones; /* control/confirmations.c */
-	uint64_t data_keys_step_ns;
+	struct svc_clock clock;
 	struct svc_access *access;
 	struct svc_outage *outage; /* control/outage.c */
-	uint64_t identities_ns;	   /* device_identity.c: next check */
-	uint64_t windows_ns;	   /* ctl_windows.c: next check */
-	uint64_t *demoted_ends; /* svc_path_verdicts.c: SDSs and SDCs with a PATH_DEMOTED event */
-	size_t demoted_count;
-	uint64_t verdicts_ns; /* next check */
-	struct svc_agentless {
-		uint64_t sdc, heard_ns;
-	} * agentless; /* control/agentless.c */
-	size_t agentless_count;
-	uint64_t repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
-	uint32_t transfer_ms;
-	bool taking_room; /* an administrator's command that needs room is under way */
-	uint64_t left_version, maintained_version; /* at which ctl_leave and ctl_maintain looked */
-	uint64_t linked_ns;			   /* when links_look() was there */
-	uint64_t groups_version;		   /* of what is counted in devs */
-	struct ash_htab moving_nodes; /* node_use.c: the id of each one's migration table */
-	struct ash_htab merged_nodes; /* node_use.c: the id of the layer that has each one's data */
-	struct ash_htab health;	      /* of devices, health.c */
-	uint64_t health_ns;
-	uint64_t label_seqs_ns; /* rollback.c: next replication */
-	struct svc_member_try member_try[SVC_MEMBER_TRIES];
-	uint64_t member_flying;		     /* who is about to take a step */
-	uint64_t members_version, listed_ns; /* of the list of members, and since when we know it */
-	uint64_t security_ns;		     /* ctl_security.c: next check */
-	uint64_t trust_epoch, trust_epoch_ns; /* and since when this leader has seen that epoch */
-	struct svc_clock clock;
-	struct svc_regroup regroup;
-	struct svc_ledger ledger;
-	struct svc_shutdown shutdown;
-	struct svc_leader_site leader_site;
-	struct svc_locate locate;
+	bool taking_room;	   /* an administrator's command that needs room is under way */
+	const struct controller *const *controllers;
+	struct ash_htab controller_states; /* by the address of the controller */
 };
 
 /* ---------------------------------------------------------------- leader.c, records.c */

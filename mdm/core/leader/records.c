@@ -73,8 +73,6 @@ void svc_forget_records(struct mdm_service *svc)
 		ash_pb_free(pool->ledger.share);
 		free(pool);
 	}
-	ash_htab_done(&svc->moving_nodes);
-	ash_htab_done(&svc->merged_nodes);
 	ash_htab_done(&svc->sdss);
 	ash_htab_done(&svc->devs);
 	ash_htab_done(&svc->pools);
@@ -82,12 +80,6 @@ void svc_forget_records(struct mdm_service *svc)
 	memset(&svc->devs, 0, sizeof(svc->devs));
 	memset(&svc->pools, 0, sizeof(svc->pools));
 	mdm_iostat_forget(&svc->iostat);
-	free(svc->demoted_ends);
-	svc->demoted_ends = NULL;
-	svc->demoted_count = 0;
-	free(svc->agentless);
-	svc->agentless = NULL;
-	svc->agentless_count = 0;
 }
 
 void svc_heard(struct mdm_service *svc, struct svc_sds *known)

@@ -10,6 +10,12 @@
 
 #define MARKS_MAX 10000
 
+struct svc_acknowledge {
+	struct ash_htab marks; /* who has acknowledged each reason */
+};
+
+CONTROLLER_STATE(acknowledge, svc_acknowledge)
+
 static uint64_t key_of(const char *code, const char *object)
 {
 	char text[256];
@@ -20,7 +26,7 @@ static uint64_t key_of(const char *code, const char *object)
 
 void svc_acknowledge(struct mdm_session *s, uint64_t id, const Pb__Acknowledge *r)
 {
-	struct ash_htab *marks = &s->svc->acknowledged;
+	struct ash_htab *marks = &acknowledge_of(s->svc)->marks;
 	uint64_t key = key_of(r->code, r->object);
 	struct ash_error err = ash_error_ok();
 
@@ -40,14 +46,25 @@ void svc_acknowledge(struct mdm_session *s, uint64_t id, const Pb__Acknowledge *
 	svc_reply_ok(s, id);
 }
 
-void acknowledge_mark(struct mdm_service *svc, Pb__QueryReply *q)
+static void acknowledge_forget(struct mdm_service *svc)
+{
+	char *who;
+
+	for (size_t at = 0; (who = ash_htab_next(&acknowledge_of(svc)->marks, &at, NULL));)
+		free(who);
+	ash_htab_done(&acknowledge_of(svc)->marks);
+}
+
+/* Sets acknowledged_by in the complete status @q, and drops the marks of reasons that it lacks. */
+static void acknowledge_mark(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	struct ash_htab active = {0};
 
-	for (size_t i = 0; svc->leader && svc->acknowledged.count && i < q->n_reason_details; i++) {
+	for (size_t i = 0;
+	     svc->leader && acknowledge_of(svc)->marks.count && i < q->n_reason_details; i++) {
 		Pb__ReasonDetail *detail = q->reason_details[i];
 		uint64_t key = key_of(detail->code, detail->object);
-		const char *who = ash_htab_get(&svc->acknowledged, key);
+		const char *who = ash_htab_get(&acknowledge_of(svc)->marks, key);
 
 		if (!who)
 			continue;
@@ -56,15 +73,12 @@ void acknowledge_mark(struct mdm_service *svc, Pb__QueryReply *q)
 			abort();
 	}
 	acknowledge_forget(svc);
-	svc->acknowledged = active;
+	acknowledge_of(svc)->marks = active;
 }
 
-void acknowledge_forget(struct mdm_service *svc)
-{
-	char *who;
-
-	for (size_t at = 0; (who = ash_htab_next(&svc->acknowledged, &at, NULL));)
-		free(who);
-	ash_htab_done(&svc->acknowledged);
-	svc->acknowledged = (struct ash_htab){0};
-}
+const struct controller acknowledge_controller = {
+	.state_bytes = sizeof(struct svc_acknowledge),
+	.release = acknowledge_forget,
+	.report = acknowledge_mark,
+	.part = REPORT_LAST,
+};

@@ -6,8 +6,5 @@
 #include "mdm/core/request/request.h"
 
 void svc_acknowledge(struct mdm_session *s, uint64_t id, const Pb__Acknowledge *r);
-/* Sets acknowledged_by in the complete status @q, and drops the marks of reasons that it lacks. */
-void acknowledge_mark(struct mdm_service *svc, Pb__QueryReply *q);
-void acknowledge_forget(struct mdm_service *svc);
 
 #endif

@@ -11,16 +11,11 @@
 void admin_format_prepare(struct svc_call *call);
 /* Sets q->operations: @all of them, or the unfinished ones. */
 void operations_report(struct mdm_service *svc, bool all, Pb__QueryReply *q);
-void operations_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ---------------------------------------------------------------- drills */
 
 /* Notes pb.Query.attends. */
 void svc_drill_attended(struct mdm_service *svc, uint64_t drill);
-
-/* ---------------------------------------------------------------- security */
-
-void svc_access_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ---------------------------------------------------------------- targets */
 

@@ -71,7 +71,6 @@ void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r);
 void svc_path_report(struct mdm_session *s, uint64_t id, const Pb__PathReport *r);
 /* Add to @q: a page of path reports; the health reasons that follow from all of them. */
 void svc_paths_list(struct mdm_service *svc, uint64_t after, Pb__QueryReply *q);
-void svc_paths_health(struct mdm_service *svc, Pb__QueryReply *q);
 /* svc_path_verdicts.c: warnings and events for the demoted paths in @reports. */
 void svc_verdicts_health(const struct mdm_state *st, Pb__PathReport *const *reports, size_t count,
 			 Pb__QueryReply *q);

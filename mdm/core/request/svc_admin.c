@@ -80,7 +80,7 @@ static bool waits_for_room(struct svc_call *call)
 static void room_is_taken(struct mdm_service *svc)
 {
 	svc->taking_room = false;
-	svc->ledger.stale = true;
+	ledger_of(svc)->stale = true;
 	if (svc_serves(svc) && !svc->closing)
 		ledger_update(svc);
 	ash_list_each_safe(it, &svc->calls) {

@@ -24,7 +24,7 @@ void svc_sds_exit(struct mdm_session *s, uint64_t id, const Pb__SdsExit *r)
 		return;
 	known = svc_sds(svc, sds->id);
 	memcpy(known->exited, sds->session.data, sizeof(known->exited));
-	known->exited_ns = svc->exited_ns = svc_now(svc);
+	ctl_detect_note_exit(svc, known);
 	svc_trace(svc, ASH_LOG_NOTICE, "event=sds_exited sds=\"%s\"", sds->name);
 	/* Their replies show quickly which SDSs did not die with the one that exited. */
 	svc_request_heartbeats(svc, sds->domain);

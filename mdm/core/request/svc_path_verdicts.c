@@ -11,6 +11,13 @@
 
 #define MESSAGE_BYTES 320
 
+struct svc_demotions {
+	uint64_t *ends; /* the SDSs and SDCs with a PATH_DEMOTED event */
+	size_t count;
+};
+
+CONTROLLER_STATE(demotions, svc_demotions)
+
 /* An SDS or SDC at either end of a demoted or busy path. */
 struct end {
 	uint64_t id;
@@ -163,8 +170,10 @@ static void raise_event(struct mdm_service *svc, uint64_t id, Pb__Severity sever
 
 static bool is_announced(const struct mdm_service *svc, uint64_t id)
 {
-	for (size_t i = 0; i < svc->demoted_count; i++)
-		if (svc->demoted_ends[i] == id)
+	const struct svc_demotions *own = demotions_of(svc);
+
+	for (size_t i = 0; i < own->count; i++)
+		if (own->ends[i] == id)
 			return true;
 	return false;
 }
@@ -172,16 +181,17 @@ static bool is_announced(const struct mdm_service *svc, uint64_t id)
 /* Not while any of its paths is demoted: the blame shifts as the senders restore theirs. */
 static void announce_restored(struct mdm_service *svc, struct ash_htab *ends)
 {
+	struct svc_demotions *own = demotions_of(svc);
 	const struct mdm_state *st = svc->st;
 	char text[MESSAGE_BYTES];
 
-	for (size_t i = svc->demoted_count; i--;) {
-		uint64_t id = svc->demoted_ends[i];
+	for (size_t i = own->count; i--;) {
+		uint64_t id = own->ends[i];
 		const struct end *end = ash_htab_get(ends, id);
 
 		if (end && end->touching)
 			continue;
-		svc->demoted_ends[i] = svc->demoted_ends[--svc->demoted_count];
+		own->ends[i] = own->ends[--own->count];
 		if (!mdm_sds(st, id) && !mdm_find(st, PB__KIND__KIND_SDC, id))
 			continue;
 		snprintf(text, sizeof(text), "%s \"%s\": no network path is demoted any longer",
@@ -192,6 +202,7 @@ static void announce_restored(struct mdm_service *svc, struct ash_htab *ends)
 
 void svc_verdicts_announce(struct mdm_service *svc, Pb__PathReport *const *reports, size_t count)
 {
+	struct svc_demotions *own = demotions_of(svc);
 	struct ash_htab ends = find_ends(svc->st, reports, count);
 	char text[MESSAGE_BYTES];
 	const struct end *end;
@@ -200,11 +211,20 @@ void svc_verdicts_announce(struct mdm_service *svc, Pb__PathReport *const *repor
 	for (size_t at = 0; (end = ash_htab_next(&ends, &at, NULL));) {
 		if (!end->blamed || is_announced(svc, end->id))
 			continue;
-		svc->demoted_ends = ash_xrealloc(svc->demoted_ends,
-						 (svc->demoted_count + 1) * sizeof(uint64_t));
-		svc->demoted_ends[svc->demoted_count++] = end->id;
+		own->ends = ash_xrealloc(own->ends, (own->count + 1) * sizeof(uint64_t));
+		own->ends[own->count++] = end->id;
 		describe(svc->st, end, text);
 		raise_event(svc, end->id, PB__SEVERITY__SEV_WARNING, "PATH_DEMOTED", text);
 	}
 	free_ends(&ends);
 }
+
+static void demotions_release(struct mdm_service *svc)
+{
+	free(demotions_of(svc)->ends);
+}
+
+const struct controller demotions_controller = {
+	.state_bytes = sizeof(struct svc_demotions),
+	.release = demotions_release,
+};

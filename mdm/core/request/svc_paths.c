@@ -11,6 +11,12 @@
 #define PAGE_PATHS 20000U /* a page ends with the reporter that exceeds this */
 #define ANNOUNCE_MS 5000U /* senders reach their verdicts at different times */
 
+struct svc_paths {
+	uint64_t due_ns; /* the next check for demoted paths */
+};
+
+CONTROLLER_STATE(paths, svc_paths)
+
 /* If the proposal is lost, the next report repeats it. */
 static void publish_transports(struct mdm_service *svc, uint64_t id, Pb__SdsAddress *listener)
 {
@@ -92,9 +98,9 @@ static void announce_verdicts(struct mdm_service *svc)
 	Pb__PathReport **reports;
 	size_t count;
 
-	if (svc_now(svc) < svc->verdicts_ns)
+	if (svc_now(svc) < paths_of(svc)->due_ns)
 		return;
-	svc->verdicts_ns = svc_now(svc) + ANNOUNCE_MS * SVC_MS;
+	paths_of(svc)->due_ns = svc_now(svc) + ANNOUNCE_MS * SVC_MS;
 	reports = current_reports(svc, 0, &count);
 	svc_verdicts_announce(svc, reports, count);
 	free(reports);
@@ -268,7 +274,7 @@ static void warn_of_listeners(Pb__QueryReply *q, const struct mdm_state *st,
 	}
 }
 
-void svc_paths_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void svc_paths_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	struct ash_htab tallies = {0};
 	size_t count;
@@ -288,3 +294,8 @@ void svc_paths_health(struct mdm_service *svc, Pb__QueryReply *q)
 	ash_htab_done(&tallies);
 	free(reports);
 }
+
+const struct controller paths_controller = {
+	.state_bytes = sizeof(struct svc_paths),
+	.report = svc_paths_health,
+};

@@ -11,27 +11,20 @@
 #include "common/map/media.h"
 #include "common/map/remedies.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/control/agentless.h"
-#include "mdm/core/control/clock.h"
 #include "mdm/core/control/hooks.h"
-#include "mdm/core/control/latency_reports.h"
 #include "mdm/core/control/ledger/ledger.h"
-#include "mdm/core/control/locate.h"
 #include "mdm/core/control/loss_health.h"
-#include "mdm/core/control/migration/regroup.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing/sealing.h"
-#include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/sideline.h"
 #include "mdm/core/control/snapshots/snapshots.h"
-#include "mdm/core/control/windows.h"
-#include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/hooks.h"
 #include "mdm/core/request/query_select.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
 #include "mdm/core/state/mapping_probe.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/returned.h"
 
@@ -746,40 +739,11 @@ static void add_status(struct report *r)
 	add_volume_use(r);
 	MDM_EACH(r->svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		add_pool(r, pool);
-	layer_use_report(r->svc, r->q);
-	space_parts_report(r->svc, r->q);
-	regroup_report(r->svc, r->q);
-	lost_report(r->svc, r->q);
-	if (svc_serves(r->svc))
-		seal_status(r->svc, r->q);
-	if (svc_serves(r->svc))
-		leave_tell(r->svc, r->q);
-	if (svc_serves(r->svc))
-		maintain_tell(r->svc, r->q);
-	loss_health(r->svc, r->q);
-	shutdown_health(r->svc, r->q);
-	ctl_detect_health(r->svc, r->q);
-	drill_tell_units_down(r->svc, r->q);
+	controllers_report(r->svc, REPORT_DATA, r->q);
+	controllers_report(r->svc, REPORT_OUTAGES, r->q);
 	add_servers(r);
-	data_keys_health(r->svc, r->q);
-	encryption_health(r->svc, r->q);
-	agentless_health(r->svc, r->q);
-	locate_health(r->svc, r->q);
-	svc_paths_health(r->svc, r->q);
-	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);
-	media_health_report(r->svc, r->q);
-	latency_reports_reasons(r->svc, r->q);
-	svc_access_health(r->svc, r->q);
-	ctl_clock_health(r->svc, r->q);
-	replication_report(r->svc, r->q, false);
-	backups_report(r->svc, r->q);
-	targets_health(r->svc, r->q);
-	floating_health(r->svc, r->q);
-	stranded_health(r->svc, r->q);
-	servers_health(r->svc, r->q);
-	operations_health(r->svc, r->q);
-	agents_health(r->svc, r->q);
+	controllers_report(r->svc, REPORT_SERVICES, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
 	if (!r->svc->leader)
@@ -818,14 +782,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 	mdm_set_string(&r.q->leader, svc->leader_address);
 	if (!strcmp(query->what, "status") || !*query->what) {
 		add_status(&r);
-		drill_status(svc, r.q);
-		servers_report(svc, r.q);
-		server_health_certificates(svc, r.q);
-		windows_health(svc, r.q);
-		service_levels_report(svc, r.q);
-		operations_report(svc, false, r.q);
+		controllers_report(svc, REPORT_LAST, r.q);
 		svc_tenants_report(svc->st, r.tenant, r.q);
-		acknowledge_mark(svc, r.q);
 		add_system(&r);
 	} else if (!strcmp(query->what, "map")) {
 		r.q->map = mdm_map_for(svc->st, MDM_FOR_ADMIN, 0, 0);

@@ -394,8 +394,8 @@ void svc_sds_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister 
 	call = svc_call_new(s, id);
 	call->reg = ash_pb_clone(r);
 	call->deadline_ns = svc_now(svc) + REGISTER_WAIT_MS * SVC_MS;
-	if (call->deadline_ns < svc->search_ns + VERDICT_MS * SVC_MS)
-		call->deadline_ns = svc->search_ns + VERDICT_MS * SVC_MS;
+	if (call->deadline_ns < ctl_detect_search_end_ns(svc) + VERDICT_MS * SVC_MS)
+		call->deadline_ns = ctl_detect_search_end_ns(svc) + VERDICT_MS * SVC_MS;
 	call->poll = poll_register;
 	call->give_up = propose_register;
 	poll_register(call);

@@ -9,6 +9,8 @@
 #include "mdm/core/control/slow_devices.h"
 #include "mdm/core/state/migration/tables.h"
 
+extern const struct controller disk_health_controller, leave_controller, slow_controller;
+
 #define UNITS 40
 #define SDSS 400
 #define DISKS 10 /* of each */
@@ -108,14 +110,15 @@ static void slow_disks_are_compared(void **state)
 			slow = slow ? slow : dev;
 			d->stats.wait_ns += 50 * (dev == slow ? 205 : 10) * DESK_MS;
 		}
-		slow_devices_tick(l->d.svc, l->d.now + look * SLOW_LOOK_MS * DESK_MS);
-		l->d.svc->health_ns = 0;
-		health_watch(l->d.svc, l->d.now);
+		slow_controller.tick(l->d.svc, l->d.now + look * SLOW_LOOK_MS * DESK_MS);
+		disk_health_controller.tick(l->d.svc, l->d.now + look * SLOW_LOOK_MS * DESK_MS);
 	}
 	MDM_EACH(l->d.c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		assert_int_equal(health_text(l->d.svc, dev, text, sizeof(text)), dev == slow);
 	assert_non_null(strstr(text, "20 times"));
-	slow_devices_forget(l->d.svc); /* its clock is ahead */
+	/* Their clocks are ahead. */
+	controller_reset(l->d.svc, &slow_controller);
+	controller_reset(l->d.svc, &disk_health_controller);
 }
 
 static int report_nothing(struct large *l)
@@ -189,7 +192,7 @@ static void a_fault_set_leaves(void **state)
 	for (unsigned i = 0; i < 500; i++) {
 		snprintf(name, sizeof(name), "system%u", i);
 		must(c, &rename);
-		ctl_leave(l->d.svc, l->d.now);
+		leave_controller.tick(l->d.svc, l->d.now);
 	}
 	assert_int_equal(l->d.of_case[PB__COMMAND__C_REMOVE], 0);
 	b.stay = true;
@@ -261,7 +264,7 @@ static void migrations_are_queued(void **state)
 	}
 	report_volumes(l);
 	for (unsigned i = 0; i < 30; i++) {
-		l->d.svc->ledger.stale = true;
+		ledger_of(l->d.svc)->stale = true;
 		ledger_tick(l->d.svc, l->d.now);
 		assert_int_equal(svc_pool(l->d.svc, m.pool)->ledger.reserved,
 				 2 * volume_bytes * MDM_MIGRATIONS_QUEUED_MAX);

@@ -286,7 +286,6 @@ static void merged_data_counts_until_the_next_lists(void **state)
 	list_extents(&d, mdm_volume_layer(mdm_volume(d.c.st, volume)), 2);
 	pass(&d, 200, 0);
 	assert_int_equal(allocated(&d, volume), 3 << 20);
-	assert_int_equal(d.svc->merged_nodes.count, 0);
 	desk_close(&d);
 }
 

@@ -125,7 +125,7 @@ static void a_new_leader_waits_for_the_reports(void **state)
 	struct seal_desk s;
 
 	seal_open_sealed(&s, 5);
-	seal_forget(s.d.svc);
+	controller_reset(s.d.svc, &seal_controller);
 	assert_int_equal(seal_check_absence(s.d.svc, seal_pool(&s), PB__KIND__KIND_SDS,
 					    s.d.c.sds[0], false, 0)
 				 .code,

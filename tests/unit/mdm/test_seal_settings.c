@@ -292,7 +292,7 @@ static void shards_are_used_space_but_no_replica(void **state)
 	assert_int_equal(pool->sealing->raw_percent, 50);
 	assert_int_equal(s.cli->reply->query->volumes[0]->allocated, 1800 * MIB);
 	assert_int_equal(ctl_pool_used(s.d.svc, s.d.c.pool, &known), 0);
-	assert_true(s.d.svc->ledger.known);
+	assert_true(ledger_of(s.d.svc)->known);
 	desk_close(&s.d);
 }
 

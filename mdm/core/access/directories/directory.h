@@ -98,8 +98,6 @@ void directory_verify(struct mdm_service *svc, const Pb__Directory *d, const Pb_
 
 /* ---------------------------------------------------------------- directory_recheck.c */
 
-/* On the leader. */
-void directory_tick(struct mdm_service *svc, uint64_t now);
 void directory_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

@@ -78,7 +78,8 @@ static void check_next_user(struct mdm_service *svc, const Pb__Directory *d,
 	directory_propose_user(svc, d, NULL, &removal, NULL, NULL);
 }
 
-void directory_tick(struct mdm_service *svc, uint64_t now)
+/* On the leader. */
+static void directory_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Access *a = mdm_access(svc->st);
 
@@ -128,3 +129,7 @@ void directory_health(struct mdm_service *svc, Pb__QueryReply *q)
 				key->name, creator, key->name);
 	}
 }
+
+const struct controller directory_controller = {
+	.tick = directory_tick,
+};

@@ -27,16 +27,6 @@ struct order {
 
 /* ---------------------------------------------------------------- links */
 
-struct svc_agents *agents_of(struct mdm_service *svc)
-{
-	if (!svc->agents) {
-		svc->agents = ash_xcalloc(1, sizeof(*svc->agents));
-		ash_list_init(&svc->agents->links);
-		svc->agents->since_ns = svc_now(svc);
-	}
-	return svc->agents;
-}
-
 static void free_order(struct order *o)
 {
 	ash_list_remove(&o->node);
@@ -54,21 +44,17 @@ static void free_link(struct agent_link *link)
 	free(link);
 }
 
-void agents_forget(struct mdm_service *svc)
+static void agents_forget(struct mdm_service *svc)
 {
-	if (!svc->agents)
-		return;
-	ash_list_each_safe(it, &svc->agents->links)
+	ash_list_each_safe(it, &agents_of(svc)->links)
 		free_link(LINK(it));
 	ash_list_each(it, &svc->calls) {
 		struct svc_call *call = ash_container_of(it, struct svc_call, node);
 
-		if (call->session == svc->agents->session)
+		if (call->session == agents_of(svc)->session)
 			call->session = NULL;
 	}
-	free(svc->agents->session);
-	free(svc->agents);
-	svc->agents = NULL;
+	free(agents_of(svc)->session);
 }
 
 struct agent_link *agent_link(struct mdm_service *svc, const Pb__Agent *agent)
@@ -117,7 +103,7 @@ bool agent_is_connected(struct mdm_service *svc, const Pb__Agent *agent)
 
 bool agent_is_down(struct mdm_service *svc, const Pb__Agent *agent)
 {
-	uint64_t last_ns = agent_link(svc, agent)->heard_ns ?: svc->agents->since_ns;
+	uint64_t last_ns = agent_link(svc, agent)->heard_ns ?: agents_of(svc)->since_ns;
 
 	return svc_now(svc) >= last_ns + DOWN_MS * SVC_MS && !agent_is_connected(svc, agent);
 }
@@ -283,7 +269,8 @@ static bool died_at_work(struct mdm_service *svc, const struct agent_link *link,
 
 static void expire_orders(struct mdm_service *svc, struct agent_link *link, uint64_t now)
 {
-	bool silent = !is_connected(link, now) && now >= svc->agents->since_ns + ABSENT_MS * SVC_MS;
+	bool silent =
+		!is_connected(link, now) && now >= agents_of(svc)->since_ns + ABSENT_MS * SVC_MS;
 
 	if (died_at_work(svc, link, now))
 		finish(link, current(link),
@@ -407,3 +394,17 @@ void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Agen
 	if (o && poll->result && poll->result->id == o->pb->id)
 		finish(link, o, clean_copy(poll->result), link->heard_ns);
 }
+
+static void agents_start(struct mdm_service *svc)
+{
+	ash_list_init(&agents_of(svc)->links);
+	agents_of(svc)->since_ns = svc_now(svc);
+}
+
+const struct controller agents_controller = {
+	.state_bytes = sizeof(struct svc_agents),
+	.start = agents_start,
+	.release = agents_forget,
+	.tick = ctl_agents,
+	.report = agents_health,
+};

@@ -63,10 +63,10 @@ struct svc_agents {
 	bool switching;
 };
 
+CONTROLLER_STATE(agents, svc_agents)
+
 /* ---------------------------------------------------------------- agents.c */
 
-struct svc_agents *agents_of(struct mdm_service *svc);
-void agents_forget(struct mdm_service *svc);
 /* Created when needed. It lives until its server is removed or the leadership ends. */
 struct agent_link *agent_link(struct mdm_service *svc, const Pb__Agent *agent);
 /* NULL until the agent has reported to this leader. */
@@ -137,5 +137,7 @@ struct ash_error host_role_check_installed(struct mdm_service *svc, const Pb__Ag
 
 /* The caller frees it. */
 Pb__AgentStatus *agent_status(struct mdm_service *svc, const Pb__Agent *agent);
+/* For the status: warnings, and of each accepted server the name and the health of its disks. */
+void agents_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

@@ -226,17 +226,17 @@ void ctl_agents(struct mdm_service *svc, uint64_t now)
 {
 	if (!mdm_agents(svc->st)->n_agents || now < agents_of(svc)->setup_ns)
 		return;
-	svc->agents->setup_ns = now + LOOK_MS * SVC_MS;
+	agents_of(svc)->setup_ns = now + LOOK_MS * SVC_MS;
 	agents_sweep(svc, now);
 	if (!proposer_is_ready(svc, PROPOSER_AGENTS, now))
 		return;
 	MDM_EACH_AGENT(svc->st, agent) {
 		if (expire(svc, agent) || set_up(svc, agent, now) ||
 		    host_roles_set_up(svc, agent, now)) {
-			svc->agents->setup_ns = now;
+			agents_of(svc)->setup_ns = now;
 			return;
 		}
 	}
 	if (server_health_record(svc))
-		svc->agents->setup_ns = now;
+		agents_of(svc)->setup_ns = now;
 }

@@ -28,41 +28,30 @@ struct svc_servers {
 	uint64_t asked; /* the MDM whose answer is due; 0: none */
 };
 
-static struct svc_servers *servers_of(struct mdm_service *svc)
-{
-	if (!svc->servers)
-		svc->servers = ash_xcalloc(1, sizeof(*svc->servers));
-	return svc->servers;
-}
+CONTROLLER_STATE(servers, svc_servers)
 
 static struct mdm_report *report_of(struct mdm_service *svc, uint64_t mdm)
 {
 	struct mdm_report *r = ash_htab_get(&servers_of(svc)->mdms, mdm);
 
-	if (!r && ash_htab_put(&svc->servers->mdms, mdm, r = ash_xcalloc(1, sizeof(*r))))
+	if (!r && ash_htab_put(&servers_of(svc)->mdms, mdm, r = ash_xcalloc(1, sizeof(*r))))
 		abort();
 	return r;
 }
 
 /* The question that is in flight stays valid, unless the service ends. */
-void servers_forget(struct mdm_service *svc)
+static void servers_forget(struct mdm_service *svc)
 {
-	struct svc_servers *own = svc->servers;
+	struct svc_servers *own = servers_of(svc);
 	struct mdm_report *r;
 	size_t cursor = 0;
 
-	if (!own)
-		return;
 	while ((r = ash_htab_next(&own->mdms, &cursor, NULL))) {
 		ash_pb_free(r->machine);
 		free(r);
 	}
 	ash_htab_done(&own->mdms);
 	*own = (struct svc_servers){.asked = own->asked};
-	if (svc->closing) {
-		free(own);
-		svc->servers = NULL;
-	}
 }
 
 /* ---------------------------------------------------------------- the other MDMs */
@@ -81,10 +70,10 @@ bool servers_mdm_report(struct mdm_service *svc, uint64_t mdm, const Pb__Machine
 static void on_hello(void *arg, const Pb__HelloReply *hello)
 {
 	struct mdm_service *svc = arg;
-	const Pb__MdmMember *m = mdm_find(svc->st, PB__KIND__KIND_MDM, svc->servers->asked);
-	struct mdm_report *r = report_of(svc, svc->servers->asked);
+	const Pb__MdmMember *m = mdm_find(svc->st, PB__KIND__KIND_MDM, servers_of(svc)->asked);
+	struct mdm_report *r = report_of(svc, servers_of(svc)->asked);
 
-	svc->servers->asked = svc->servers->look_ns = 0;
+	servers_of(svc)->asked = servers_of(svc)->look_ns = 0;
 	/* Another MDM may have taken over the address. */
 	if (!hello || !m || strcmp(hello->mdm_name, m->name) != 0 ||
 	    !mdm_bytes_equal(&hello->system, &svc->st->system->uuid))
@@ -101,9 +90,9 @@ static void ask_mdms(struct mdm_service *svc, uint64_t now)
 
 		if (!census_mdm_is_up(svc, m)) {
 			r->ask_ns = 0;
-		} else if (m->id != svc->own_id && now >= r->ask_ns && !svc->servers->asked) {
+		} else if (m->id != svc->own_id && now >= r->ask_ns && !servers_of(svc)->asked) {
 			r->ask_ns = now + ASK_RETRY_MS * SVC_MS;
-			svc->servers->asked = m->id;
+			servers_of(svc)->asked = m->id;
 			svc->port->member_hello(svc->port, m, on_hello, svc);
 		}
 	}
@@ -192,7 +181,8 @@ static bool expire_hold(struct mdm_service *svc)
 	return c.hold;
 }
 
-void ctl_servers(struct mdm_service *svc, uint64_t now)
+/* Asks the other MDMs for their machines, replicates the daemons' reports, and expires holds. */
+static void ctl_servers(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_servers *own = servers_of(svc);
 
@@ -218,7 +208,7 @@ void servers_report(struct mdm_service *svc, Pb__QueryReply *q)
 	q->n_servers = census.count;
 }
 
-void servers_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void servers_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const Pb__ServerRecords *records = mdm_server_records(svc->st);
 
@@ -242,3 +232,11 @@ void servers_health(struct mdm_service *svc, Pb__QueryReply *q)
 			*hold->reason ? ")" : "", hold->server_name);
 	}
 }
+
+const struct controller servers_controller = {
+	.state_bytes = sizeof(struct svc_servers),
+	.release = servers_forget,
+	.keeps_state = true,
+	.tick = ctl_servers,
+	.report = servers_health,
+};

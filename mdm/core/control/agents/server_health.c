@@ -249,7 +249,8 @@ void server_health_warn(struct mdm_service *svc, Pb__QueryReply *q)
 			warn_of_device(q, dev);
 }
 
-void server_health_certificates(struct mdm_service *svc, Pb__QueryReply *q)
+/* Warns of the gateways' certificates. q->servers must be set. */
+static void server_health_certificates(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	for (size_t i = 0; i < q->n_servers; i++) {
 		SERVER_EACH(q->servers[i], GATEWAY, d) {
@@ -348,3 +349,14 @@ void server_health_explain_mdm(struct mdm_service *svc, Pb__MdmStatus *s)
 	if (ash_failed(&err))
 		mdm_set_string(&s->why, err.message);
 }
+
+static void report(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	servers_report(svc, q);
+	server_health_certificates(svc, q);
+}
+
+const struct controller server_health_controller = {
+	.report = report,
+	.part = REPORT_LAST,
+};

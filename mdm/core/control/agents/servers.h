@@ -46,9 +46,6 @@ bool census_mdm_is_up(struct mdm_service *svc, const Pb__MdmMember *m);
 
 /* ---------------------------------------------------------------- ctl_servers.c */
 
-/* Asks the other MDMs for their machines, replicates the daemons' reports, and expires holds. */
-void ctl_servers(struct mdm_service *svc, uint64_t now);
-void servers_forget(struct mdm_service *svc);
 /* False until that MDM has answered this leader. *@ret_report is NULL from an older release. */
 bool servers_mdm_report(struct mdm_service *svc, uint64_t mdm, const Pb__Machine **ret_report);
 

@@ -234,7 +234,8 @@ static void report_job(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Bac
 			job->name, ASH_PLURAL(job->flawed - incomplete), job->name);
 }
 
-void backups_report(struct mdm_service *svc, Pb__QueryReply *q)
+/* The same, with warnings and each volume's last backup. Follows the reports of the pools. */
+static void backups_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const Pb__Backups *all = mdm_backups(svc->st);
 	struct ash_htab uses = {0};
@@ -264,3 +265,7 @@ void backups_report(struct mdm_service *svc, Pb__QueryReply *q)
 		report_job(svc, q, all->jobs[i], &uses);
 	ash_htab_done(&uses);
 }
+
+const struct controller backups_controller = {
+	.report = backups_report,
+};

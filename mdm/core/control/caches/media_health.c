@@ -287,7 +287,8 @@ static void report_path(const struct mdm_state *st, const Pb__Sds *sds, const ch
 			       missing, sds->name, path, holder);
 }
 
-void media_health_report(const struct mdm_service *svc, Pb__QueryReply *q)
+/* A cache has one reason for all its devices. Its object is the first device that it affects. */
+static void media_health_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const struct mdm_state *st = svc->st;
 	char text[TEXT_BYTES];
@@ -315,3 +316,7 @@ void media_health_report(const struct mdm_service *svc, Pb__QueryReply *q)
 		}
 	}
 }
+
+const struct controller media_controller = {
+	.report = media_health_report,
+};

@@ -241,7 +241,8 @@ static void report_pool(const struct mdm_state *st, Pb__QueryReply *q, Pb__PoolS
 	mdm_reasons_qualify_pool(st, q, first, pool);
 }
 
-void service_levels_report(struct mdm_service *svc, Pb__QueryReply *q)
+/* Adds health reasons, and completes the volumes and pools that @q has. */
+static void service_levels_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	for (size_t i = 0; i < q->n_pools; i++)
 		report_pool(svc->st, q, q->pools[i]);
@@ -256,3 +257,8 @@ void service_levels_report(struct mdm_service *svc, Pb__QueryReply *q)
 	}
 	add_volume_reasons(svc, q);
 }
+
+const struct controller service_levels_controller = {
+	.report = service_levels_report,
+	.part = REPORT_LAST,
+};

@@ -39,12 +39,9 @@ static void run_free(struct drill_run *r)
 	free(r);
 }
 
-void drill_forget(struct mdm_service *svc)
+static void drill_forget(struct mdm_service *svc)
 {
-	if (svc->drills)
-		run_free(svc->drills->run);
-	free(svc->drills);
-	svc->drills = NULL;
+	run_free(drills_of(svc)->run);
 }
 
 static struct drill_run *run_load(struct mdm_service *svc, const Pb__Drill *stored)
@@ -65,26 +62,17 @@ static struct drill_run *run_load(struct mdm_service *svc, const Pb__Drill *stor
 	return r;
 }
 
-static struct svc_drills *drills_of(struct mdm_service *svc)
-{
-	if (!svc->drills) {
-		svc->drills = ash_xcalloc(1, sizeof(*svc->drills));
-		svc->drills->since_ns = svc_now(svc);
-	}
-	return svc->drills;
-}
-
 struct drill_run *drill_current(struct mdm_service *svc)
 {
 	const Pb__Drill *stored = svc_serves(svc) ? mdm_drill_running(svc->st) : NULL;
-	struct drill_run *r = svc->drills ? svc->drills->run : NULL;
+	struct drill_run *r = drills_of(svc)->run;
 
 	if (r && (!stored || stored->id != r->d->id)) {
 		/* An abort can end a drill at any point; the polls would end its fault later. */
 		if (r->d->spec->builtin && r->d->state == STATE(OUTAGE) && svc_serves(svc))
 			drill_fault_prompt(svc, r, true);
 		run_free(r);
-		r = svc->drills->run = NULL;
+		r = drills_of(svc)->run = NULL;
 	}
 	if (!stored)
 		return NULL;
@@ -513,7 +501,7 @@ static void step(struct mdm_service *svc, struct drill_run *r, uint64_t now)
 	in_recovery(svc, r, failure);
 }
 
-void ctl_drill(struct mdm_service *svc, uint64_t now)
+static void ctl_drill(struct mdm_service *svc, uint64_t now)
 {
 	struct drill_run *r = drill_current(svc);
 
@@ -532,3 +520,17 @@ void ctl_drill(struct mdm_service *svc, uint64_t now)
 	if (!proposer_in_flight(svc, PROPOSER_DRILL) && (r->unsaved || now >= r->save_ns))
 		drill_save(svc, r);
 }
+
+static void drills_start(struct mdm_service *svc)
+{
+	drills_of(svc)->since_ns = svc_now(svc);
+}
+
+const struct controller drills_controller = {
+	.state_bytes = sizeof(struct svc_drills),
+	.start = drills_start,
+	.release = drill_forget,
+	.tick = ctl_drill,
+	.report = drill_status,
+	.part = REPORT_LAST,
+};

@@ -112,7 +112,8 @@ static bool survivor_failed(struct mdm_service *svc, const struct drill_run *r, 
 	bool began = ash_drill_phase(r->d, MDM_DRILL_PHASE(FAILOVER));
 
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
-		bool searching = !svc_sds(svc, sds->id)->heard && r->tick_ns < svc->search_ns;
+		bool searching =
+			!svc_sds(svc, sds->id)->heard && r->tick_ns < ctl_detect_search_end_ns(svc);
 
 		if ((began && mdm_drill_hits_sds(r->d, sds->id)) || !sds->session.len ||
 		    mdm_sds_is_away(sds))

@@ -112,7 +112,7 @@ static void try_window(struct mdm_service *svc, const Pb__DrillSchedule *s, uint
 	int64_t left_s =
 		(int64_t)(slot_s + s->window_s - unix_s) - ASH_DRILL_BEFORE_S - DRILL_SETTLE_S;
 	bool fits = left_s >= MAX(s->outage_s, OUTAGE_MIN_S);
-	uint64_t led_s = (svc_now(svc) - svc->drills->since_ns) / (1000 * SVC_MS);
+	uint64_t led_s = (svc_now(svc) - drills_of(svc)->since_ns) / (1000 * SVC_MS);
 	Pb__DrillSchedule window = PB__DRILL_SCHEDULE__INIT;
 	Pb__Drill *d = NULL;
 	struct ash_error err;
@@ -150,7 +150,7 @@ static void try_window(struct mdm_service *svc, const Pb__DrillSchedule *s, uint
 void drill_schedule_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Drills *all = mdm_drills(svc->st);
-	struct svc_drills *own = svc->drills;
+	struct svc_drills *own = drills_of(svc);
 
 	if (!all->n_schedules || now < own->schedule_ns ||
 	    now < own->since_ns + NEW_LEADER_MS * SVC_MS)

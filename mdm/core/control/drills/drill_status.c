@@ -19,7 +19,8 @@ static bool is_first_at_site(const struct mdm_state *st, const Pb__FaultSet *set
 	return false;
 }
 
-void drill_tell_units_down(struct mdm_service *svc, Pb__QueryReply *q)
+/* Adds a reason for each fault set or site whose SDSs are all down. */
+static void drill_tell_units_down(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_FAULT_SET, Pb__FaultSet, set) {
 		unsigned at_site = mdm_site_down(svc->st, set->site);
@@ -157,3 +158,8 @@ void drill_status(struct mdm_service *svc, Pb__QueryReply *q)
 	q->reason_details[q->n_reason_details - 1]->drill = d->id;
 	move_to_front(q);
 }
+
+const struct controller units_down_controller = {
+	.report = drill_tell_units_down,
+	.part = REPORT_OUTAGES,
+};

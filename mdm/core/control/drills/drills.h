@@ -76,6 +76,8 @@ struct svc_drills {
 	uint64_t since_ns, schedule_ns;
 };
 
+CONTROLLER_STATE(drills, svc_drills)
+
 /* ---------------------------------------------------------------- drill_check.c */
 
 /* What the loss of the targets means now, for all pools and for one. */
@@ -146,8 +148,6 @@ bool drill_find_obstacle(struct mdm_service *svc, const struct drill_run *r,
 
 /* ---------------------------------------------------------------- ctl_drill.c */
 
-void ctl_drill(struct mdm_service *svc, uint64_t now);
-void drill_forget(struct mdm_service *svc);
 /* NULL unless this MDM leads and a drill runs. Valid until the next command is applied. */
 struct drill_run *drill_current(struct mdm_service *svc);
 /* Begins the phase of the fault, unless it has begun. */
@@ -162,5 +162,8 @@ void drill_schedule_tick(struct mdm_service *svc, uint64_t now);
 struct ash_error drill_schedule_check(struct mdm_service *svc, const Pb__DrillSchedule *s);
 
 /* ---------------------------------------------------------------- drill_status.c */
+
+/* Adds the running drill and the schedules, and marks the reasons that the drill causes. */
+void drill_status(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

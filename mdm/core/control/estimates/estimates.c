@@ -50,6 +50,8 @@ struct svc_estimates {
 	unsigned count;
 };
 
+CONTROLLER_STATE(estimates, svc_estimates)
+
 /* Of the devices that have completed the order. */
 struct sums {
 	Pb__SampleReport pb;
@@ -81,12 +83,10 @@ static void remove_at(struct svc_estimates *all, unsigned i)
 		all->list[i] = all->list[i + 1];
 }
 
-void estimate_forget(struct mdm_service *svc)
+static void estimate_forget(struct mdm_service *svc)
 {
-	while (svc->estimates && svc->estimates->count)
-		remove_at(svc->estimates, 0);
-	free(svc->estimates);
-	svc->estimates = NULL;
+	while (estimates_of(svc)->count)
+		remove_at(estimates_of(svc), 0);
 }
 
 /* The first unfinished estimate of the pool, from place @from on. */
@@ -127,7 +127,7 @@ static bool has_settings(const struct estimate *e, const Pb__Pool *pool, const P
 
 static struct estimate *add(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Sealing *s)
 {
-	struct svc_estimates *all = svc->estimates;
+	struct svc_estimates *all = estimates_of(svc);
 	struct estimate *e;
 
 	for (unsigned i = 0; all->count == ESTIMATES_MAX && i < all->count; i++)
@@ -149,11 +149,9 @@ struct ash_error estimate_ask(struct mdm_service *svc, const Pb__Pool *pool,
 {
 	struct estimate *found = NULL;
 
-	if (!svc->estimates)
-		svc->estimates = ash_xcalloc(1, sizeof(*svc->estimates));
-	expire(svc->estimates, svc_now(svc));
-	for (unsigned i = 0; i < svc->estimates->count; i++) {
-		struct estimate *e = svc->estimates->list[i];
+	expire(estimates_of(svc), svc_now(svc));
+	for (unsigned i = 0; i < estimates_of(svc)->count; i++) {
+		struct estimate *e = estimates_of(svc)->list[i];
 
 		if (has_settings(e, pool, sealing) && (e->id == id || (!found && !e->final)))
 			found = e;
@@ -172,10 +170,8 @@ struct ash_error estimate_ask(struct mdm_service *svc, const Pb__Pool *pool,
 
 void estimate_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply)
 {
-	struct svc_estimates *all = svc->estimates;
+	struct svc_estimates *all = estimates_of(svc);
 
-	if (!all)
-		return;
 	expire(all, svc_now(svc));
 	reply->sample_orders = all->orders;
 	for (unsigned i = 0; i < all->count; i++)
@@ -201,7 +197,7 @@ static struct device_result *result_of(struct mdm_service *svc, struct estimate 
 void estimate_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from)
 {
 	const Pb__SampleReport *pb = from->sample;
-	struct estimate *e = pb && svc->estimates ? unfinished(svc->estimates, dev->pool, 0) : NULL;
+	struct estimate *e = pb ? unfinished(estimates_of(svc), dev->pool, 0) : NULL;
 	struct device_result *r;
 
 	if (!e || !e->begun_ns || pb->id != e->order.id)
@@ -345,16 +341,16 @@ static struct ash_error advance(struct mdm_service *svc, struct estimate *e, con
 
 struct ash_error estimate_review(struct mdm_service *svc, uint64_t id, Pb__Estimate **ret_estimate)
 {
-	struct svc_estimates *all = svc->estimates;
+	struct svc_estimates *all = estimates_of(svc);
 	Pb__Estimate pb = PB__ESTIMATE__INIT;
 	struct ash_error err = ash_error_ok();
 	const Pb__Pool *pool;
 	struct estimate *e;
 	unsigned i = 0;
 
-	while (all && i < all->count && all->list[i]->id != id)
+	while (i < all->count && all->list[i]->id != id)
 		i++;
-	if (!all || i == all->count)
+	if (i == all->count)
 		return ash_error_make(ASH_E_STATE, "the estimate has ended; start it again");
 	e = all->list[i];
 	e->asked_ns = svc_now(svc);
@@ -376,3 +372,8 @@ struct ash_error estimate_review(struct mdm_service *svc, uint64_t id, Pb__Estim
 		*ret_estimate = ash_pb_clone(e->final ? e->final : &pb);
 	return err;
 }
+
+const struct controller estimates_controller = {
+	.state_bytes = sizeof(struct svc_estimates),
+	.release = estimate_forget,
+};

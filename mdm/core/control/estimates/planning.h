@@ -9,10 +9,6 @@
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/hooks.h"
 
-/* ---------------------------------------------------------------- space_parts.c */
-
-void space_parts_forget(struct mdm_service *svc);
-
 /* ---------------------------------------------------------------- estimates.c */
 
 /*
@@ -26,6 +22,5 @@ struct ash_error estimate_ask(struct mdm_service *svc, const Pb__Pool *pool,
  * Fails if the pool is gone, or too few of its PGs could be counted.
  */
 struct ash_error estimate_review(struct mdm_service *svc, uint64_t id, Pb__Estimate **ret_estimate);
-void estimate_forget(struct mdm_service *svc);
 
 #endif

@@ -12,6 +12,12 @@
 /* Primaries move between censuses. Within this, the sums are scaled to all PGs. */
 #define COVERAGE_SLACK 0.1
 
+struct svc_space_parts {
+	struct ash_htab reports; /* struct kept_report by device */
+};
+
+CONTROLLER_STATE(space_parts, svc_space_parts)
+
 struct kept_report {
 	uint64_t incarnation;
 	Pb__SpaceReport *pb;
@@ -36,27 +42,27 @@ void space_parts_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__
 	struct kept_report *kept;
 
 	if (from->space || from->n_nodes)
-		free_report(ash_htab_remove(&svc->space_reports, dev->id));
+		free_report(ash_htab_remove(&space_parts_of(svc)->reports, dev->id));
 	if (!from->space)
 		return;
 	kept = ash_xcalloc(1, sizeof(*kept));
 	*kept = (struct kept_report){from->incarnation, ash_pb_clone(from->space)};
-	if (ash_htab_put(&svc->space_reports, dev->id, kept))
+	if (ash_htab_put(&space_parts_of(svc)->reports, dev->id, kept))
 		abort();
 }
 
-void space_parts_forget(struct mdm_service *svc)
+static void space_parts_forget(struct mdm_service *svc)
 {
 	struct kept_report *kept;
 
-	for (size_t at = 0; (kept = ash_htab_next(&svc->space_reports, &at, NULL));)
+	for (size_t at = 0; (kept = ash_htab_next(&space_parts_of(svc)->reports, &at, NULL));)
 		free_report(kept);
-	ash_htab_done(&svc->space_reports);
+	ash_htab_done(&space_parts_of(svc)->reports);
 }
 
 static const Pb__SpaceReport *report_of(struct mdm_service *svc, const Pb__Device *dev)
 {
-	const struct kept_report *kept = ash_htab_get(&svc->space_reports, dev->id);
+	const struct kept_report *kept = ash_htab_get(&space_parts_of(svc)->reports, dev->id);
 
 	return kept && kept->incarnation == dev->incarnation && kept->pb->pg_count &&
 			       mdm_device_usable(svc->st, dev)
@@ -125,7 +131,8 @@ static void divide(struct mdm_service *svc, const struct ash_htab *by_pool, cons
 	c->sealable = take_part(c, sums->sealable_bytes, pool);
 }
 
-void space_parts_report(struct mdm_service *svc, Pb__QueryReply *q)
+/* Divides the used space of each pool of @q, and adds up the parts. */
+static void space_parts_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	struct pool_sums *sums = ash_xcalloc(q->n_pools + 1, sizeof(*sums)), *own;
 	struct ash_htab by_pool = {0};
@@ -155,3 +162,10 @@ void space_parts_report(struct mdm_service *svc, Pb__QueryReply *q)
 	ash_htab_done(&by_pool);
 	free(sums);
 }
+
+const struct controller space_parts_controller = {
+	.state_bytes = sizeof(struct svc_space_parts),
+	.release = space_parts_forget,
+	.report = space_parts_report,
+	.part = REPORT_DATA,
+};

@@ -12,6 +12,16 @@
 
 /* ---------------------------------------------------------------- ledger.c */
 
+struct svc_ledger {
+	uint64_t update_ns;			/* the next */
+	uint64_t layout_version, thick_version; /* pg_usage.c: of the maps that it last followed */
+	bool totals_are_current;
+	bool stale; /* an admitted command was applied since the last update */
+	bool known; /* all SDSs have reported to this leader */
+};
+
+CONTROLLER_STATE(ledger, svc_ledger)
+
 /* A change to evaluate: a device, SDS or fault set is removed, unless a member says otherwise. */
 struct ledger_change {
 	int kind;

@@ -3,6 +3,7 @@
  * uncharged. */
 #include <sys/param.h>
 
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/ledger_admit_int.h"
 #include "mdm/core/state/migration/tables.h"
 
@@ -36,7 +37,7 @@ static void on_cancelled(struct mdm_service *svc, void *arg, int result,
 			 const struct mdm_result *res)
 {
 	svc->taking_room = false;
-	svc->ledger.stale = true;
+	ledger_of(svc)->stale = true;
 }
 
 void ledger_follow_cancellations(struct mdm_service *svc)

@@ -102,7 +102,7 @@ static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 	holder_space_limit(svc, pool, &a.limits);
 	ledger_review_barrier(svc, pool, now);
 	/* Space that an administrator has made is writable at once. */
-	if (old && p->has_data && (svc->ledger.stale || share->raw > old->raw) &&
+	if (old && p->has_data && (ledger_of(svc)->stale || share->raw > old->raw) &&
 	    (share->budget != old->budget || share->n_inbound != old->n_inbound))
 		svc_request_heartbeats(svc, pool->domain);
 	ash_pb_free(old);
@@ -110,18 +110,18 @@ static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 
 void ledger_update(struct mdm_service *svc)
 {
-	svc->ledger.known = svc->ledger.known || room_known(svc);
+	ledger_of(svc)->known = ledger_of(svc)->known || room_known(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!pool->table)
 			update_pool(svc, pool, svc_now(svc));
-	svc->ledger.stale = false;
+	ledger_of(svc)->stale = false;
 }
 
 void ledger_tick(struct mdm_service *svc, uint64_t now)
 {
-	if (now < svc->ledger.update_ns && !svc->ledger.stale)
+	if (now < ledger_of(svc)->update_ns && !ledger_of(svc)->stale)
 		return;
-	svc->ledger.update_ns = now + UPDATE_MS * SVC_MS;
+	ledger_of(svc)->update_ns = now + UPDATE_MS * SVC_MS;
 	ledger_update(svc);
 	ledger_follow_spares(svc);
 	ledger_follow_cancellations(svc);
@@ -198,7 +198,7 @@ static void tell_devices(struct mdm_service *svc, const Pb__Heartbeat *beat,
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Heartbeat *beat,
 		     Pb__HeartbeatReply *reply)
 {
-	reply->incoming_unknown = !svc->ledger.known;
+	reply->incoming_unknown = !ledger_of(svc)->known;
 	tell_devices(svc, beat, reply);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
@@ -213,3 +213,8 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Hear
 		reply->shares[reply->n_shares++] = p->share;
 	}
 }
+
+const struct controller ledger_controller = {
+	.state_bytes = sizeof(struct svc_ledger),
+	.tick = ledger_tick,
+};

@@ -10,6 +10,7 @@
 #include "common/attr/settings.h"
 #include "common/base/size.h"
 #include "common/map/thresholds.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/ledger_admit_int.h"
 
 uint32_t ledger_advised_spare(struct mdm_service *svc, const Pb__Pool *pool,
@@ -113,7 +114,7 @@ static bool next_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t *
 	if (pool->raw_before_loss &&
 	    pool->raw_before_loss <= l.configured.data * ash_pool_replicas(pool))
 		return true;
-	if (!svc->ledger.known || ledger_spare_is_frozen(svc, pool) || is_resyncing(svc, pool))
+	if (!ledger_of(svc)->known || ledger_spare_is_frozen(svc, pool) || is_resyncing(svc, pool))
 		return false;
 	a = ledger_account(svc, pool);
 	if (ledger_spare_lacks(svc, pool, &a, low))
@@ -136,7 +137,7 @@ static void on_set(struct mdm_service *svc, void *arg, int result, const struct 
 	const Pb__Pool *pool = mdm_pool(svc->st, (uintptr_t)arg);
 
 	svc->taking_room = false;
-	svc->ledger.stale = true;
+	ledger_of(svc)->stale = true;
 	if (!result && !ash_failed(&res->err) && pool && svc_serves(svc) && !svc->closing)
 		ctl_pool_event(svc, pool, PB__SEVERITY__SEV_INFO, "POOL_SPARE_RESTORED",
 			       "the spare no longer replaces removed devices; %s are usable",

@@ -11,6 +11,13 @@
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/snapshots/vtree.h"
 
+struct svc_node_use {
+	struct ash_htab moving; /* the id of each node's migration table */
+	struct ash_htab merged; /* the id of the layer that has each node's data */
+};
+
+CONTROLLER_STATE(node_use, svc_node_use)
+
 static void replace(struct ash_htab *sums, uint64_t node, uint64_t old, uint64_t extents)
 {
 	uint64_t sum;
@@ -76,7 +83,8 @@ static void sum_in(struct mdm_service *svc, struct svc_dev *d, uint64_t pool)
 
 static void add_moving(struct mdm_service *svc, uint64_t node, const Pb__Pool *table)
 {
-	replace(&svc->moving_nodes, node, count_at(&svc->moving_nodes, node), table->id);
+	replace(&node_use_of(svc)->moving, node, count_at(&node_use_of(svc)->moving, node),
+		table->id);
 }
 
 static void add_unlayered(struct mdm_service *svc, enum mdm_index index, const Pb__Pool *table)
@@ -88,7 +96,7 @@ static void add_unlayered(struct mdm_service *svc, enum mdm_index index, const P
 
 static void recount_tables(struct mdm_service *svc)
 {
-	ash_htab_done(&svc->moving_nodes);
+	ash_htab_done(&node_use_of(svc)->moving);
 	MDM_EACH_BY(svc->st, MDM_POOLS_BY_IS_TABLE, true, Pb__Pool, table) {
 		MDM_EACH_BY(svc->st, MDM_LAYERS_BY_VTREE, table->table->vtree, Pb__Layer, layer)
 			add_moving(svc, layer->id, table);
@@ -116,7 +124,7 @@ uint64_t node_use_moving(struct mdm_service *svc, uint64_t pool, uint64_t table)
 	uint64_t extents = 0, node;
 	void *placed_by;
 
-	for (size_t at = 0; (placed_by = ash_htab_next(&svc->moving_nodes, &at, &node));)
+	for (size_t at = 0; (placed_by = ash_htab_next(&node_use_of(svc)->moving, &at, &node));)
 		if (!table || table == (uintptr_t)placed_by)
 			extents += count_at(&svc_pool(svc, pool)->extents, node);
 	return extents;
@@ -158,7 +166,7 @@ uint64_t node_use_bytes(struct mdm_service *svc, uint64_t node, uint64_t pool)
 	double bytes = 0;
 
 	groups_count(svc);
-	table = mdm_pool(svc->st, count_at(&svc->moving_nodes, node));
+	table = mdm_pool(svc->st, count_at(&node_use_of(svc)->moving, node));
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, p) {
 		uint64_t extents =
 			!pool || p->id == pool ? count_at(&svc_pool(svc, p->id)->extents, node) : 0;
@@ -173,7 +181,8 @@ uint64_t node_use_bytes(struct mdm_service *svc, uint64_t node, uint64_t pool)
 
 void node_use_note_merged(struct mdm_service *svc, const Pb__Layer *layer)
 {
-	if (ash_htab_put(&svc->merged_nodes, layer->id, (void *)(uintptr_t)layer->merge_into))
+	if (ash_htab_put(&node_use_of(svc)->merged, layer->id,
+			 (void *)(uintptr_t)layer->merge_into))
 		abort();
 }
 
@@ -188,8 +197,8 @@ static bool is_listed(struct mdm_service *svc, uint64_t node)
 /* The layer that a merge has filled may have been merged in its turn. */
 static uint64_t heir_of(const struct mdm_service *svc, uint64_t node)
 {
-	while (!mdm_layer(svc->st, node) && count_at(&svc->merged_nodes, node))
-		node = count_at(&svc->merged_nodes, node);
+	while (!mdm_layer(svc->st, node) && count_at(&node_use_of(svc)->merged, node))
+		node = count_at(&node_use_of(svc)->merged, node);
 	return node;
 }
 
@@ -199,12 +208,12 @@ void node_use_forget_merged(struct mdm_service *svc)
 	uint64_t node;
 	void *into;
 
-	for (size_t at = 0; (into = ash_htab_next(&svc->merged_nodes, &at, &node));)
+	for (size_t at = 0; (into = ash_htab_next(&node_use_of(svc)->merged, &at, &node));)
 		if ((mdm_layer(svc->st, node) || is_listed(svc, node)) &&
 		    ash_htab_put(&kept, node, (void *)(uintptr_t)heir_of(svc, (uintptr_t)into)))
 			abort();
-	ash_htab_done(&svc->merged_nodes);
-	svc->merged_nodes = kept;
+	ash_htab_done(&node_use_of(svc)->merged);
+	node_use_of(svc)->merged = kept;
 }
 
 void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node)
@@ -214,7 +223,7 @@ void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_hta
 	for (size_t at = 0; (bytes = ash_htab_next(by_node, &at, &node));)
 		*bytes += node_use_bytes(svc, node, pool);
 	/* How far the two overlap is unknown until the next lists, so the larger one counts. */
-	for (size_t at = 0; ash_htab_next(&svc->merged_nodes, &at, &node);) {
+	for (size_t at = 0; ash_htab_next(&node_use_of(svc)->merged, &at, &node);) {
 		uint64_t heir = heir_of(svc, node), merged;
 
 		bytes = heir != node ? ash_htab_get(by_node, heir) : NULL;
@@ -224,3 +233,14 @@ void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_hta
 		*bytes += merged - MIN(merged, node_use_bytes(svc, heir, pool));
 	}
 }
+
+static void node_use_release(struct mdm_service *svc)
+{
+	ash_htab_done(&node_use_of(svc)->moving);
+	ash_htab_done(&node_use_of(svc)->merged);
+}
+
+const struct controller node_use_controller = {
+	.state_bytes = sizeof(struct svc_node_use),
+	.release = node_use_release,
+};

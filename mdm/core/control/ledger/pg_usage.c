@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/map/thick.h"
 #include "common/shared/chunk_pg.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/snapshots/vtree.h"
@@ -89,9 +90,9 @@ static void follow_layout(struct mdm_service *svc)
 {
 	struct svc_pool *p;
 
-	if (svc->ledger.layout_version == svc->st->version)
+	if (ledger_of(svc)->layout_version == svc->st->version)
 		return;
-	svc->ledger.layout_version = svc->st->version;
+	ledger_of(svc)->layout_version = svc->st->version;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
 		struct table_usage *t = figures_of(svc, table->id);
 
@@ -121,7 +122,7 @@ static uint8_t replicas_in(const struct mdm_state *st, const struct mdm_row *row
 void pg_usage_follow_rows(struct mdm_service *svc)
 {
 	follow_layout(svc);
-	svc->ledger.totals_are_current = false;
+	ledger_of(svc)->totals_are_current = false;
 	MDM_EACH_BY(svc->st, MDM_POOLS_BY_IS_TABLE, true, Pb__Pool, table) {
 		const struct mdm_rows *rows = mdm_rows(svc->st, table->id);
 		struct table_usage *t = figures_of(svc, table->id);
@@ -176,7 +177,7 @@ void pg_usage_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	const Pb__UsageReport *report = from->usage;
 	struct ledger_device *e = &d->ledger;
 
-	svc->ledger.totals_are_current = false;
+	ledger_of(svc)->totals_are_current = false;
 	e->has_accounts = report;
 	e->shard_room =
 		report ? report->shard_room_bytes : from->free - MIN(from->free, from->kept);
@@ -220,9 +221,9 @@ static void add_device(struct device_totals *sum, const struct svc_dev *d, bool 
 const struct device_totals *pg_usage_devices(struct mdm_service *svc, uint64_t pool)
 {
 	groups_count(svc);
-	if (svc->ledger.totals_are_current)
+	if (ledger_of(svc)->totals_are_current)
 		return &svc_pool(svc, pool)->totals;
-	svc->ledger.totals_are_current = true;
+	ledger_of(svc)->totals_are_current = true;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, each)
 		svc_pool(svc, each->id)->totals =
 			(struct device_totals){.filed_version = UINT64_MAX};
@@ -243,9 +244,9 @@ static void add_thick(struct mdm_service *svc, const Pb__Volume *vol)
 
 const struct thick_totals *pg_usage_thick(struct mdm_service *svc, uint64_t table)
 {
-	if (svc->ledger.thick_version == svc->st->version)
+	if (ledger_of(svc)->thick_version == svc->st->version)
 		return &svc_pool(svc, table)->thick;
-	svc->ledger.thick_version = svc->st->version;
+	ledger_of(svc)->thick_version = svc->st->version;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, each) {
 		struct thick_totals *t = &svc_pool(svc, each->id)->thick;
 

@@ -264,10 +264,16 @@ static void report_growth(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolSt
 	mdm_reasons_qualify_pool(svc->st, q, q->n_reasons - 1, pool);
 }
 
-void regroup_report(struct mdm_service *svc, Pb__QueryReply *q)
+/* Adds the migrations to a status, and pending growth to its pools. */
+static void regroup_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	for (size_t i = 0; i < q->n_pools; i++)
 		report_growth(svc, q, q->pools[i]);
 	MDM_EACH_MIGRATION(svc->st, source, m)
 		report_migration(svc, q, source, m);
 }
+
+const struct controller migrate_controller = {
+	.report = regroup_report,
+	.part = REPORT_DATA,
+};

@@ -2,6 +2,7 @@
 /* Decides when a pool's PGs are split, and when a migration begins and ends. */
 #include "common/base/gate.h"
 #include "common/map/replicas.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/migration/regroup.h"
 #include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/state/gate.h"
@@ -10,6 +11,14 @@
 #define AUTO_WAIT_MS 60000 /* devices mostly come in numbers */
 #define AUTO_REPLICAS_MIN 16
 #define QUEUE_LOOK_MS 250
+
+struct svc_regroup {
+	uint64_t since_ns;   /* first tick of this leadership */
+	uint64_t queue_ns;   /* next look at queued migrations and at PG counts */
+	size_t reserved_for; /* number of migrations at the last one */
+};
+
+CONTROLLER_STATE(regroup, svc_regroup)
 
 /* ---------------------------------------------------------------- older clients */
 
@@ -47,7 +56,8 @@ static struct ash_error check_sessions(struct mdm_service *svc, const Pb__CmdLay
 				grows ? "may have cached the pool" : "has the volume mapped");
 	}
 	if (svc->st->table[PB__KIND__KIND_SDC].count &&
-	    (!svc->regroup.since_ns || svc_now(svc) < svc->regroup.since_ns + CLIENTS_MS * SVC_MS))
+	    (!regroup_of(svc)->since_ns ||
+	     svc_now(svc) < regroup_of(svc)->since_ns + CLIENTS_MS * SVC_MS))
 		return ash_error_make(ASH_E_STALE, "the MDM leader has just changed");
 	return ash_error_ok();
 }
@@ -152,7 +162,7 @@ struct ash_error regroup_migration_blocker(struct mdm_service *svc, const Pb__Po
 
 static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	svc->ledger.stale = true;
+	ledger_of(svc)->stale = true;
 }
 
 static void try_step(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Migration *m)
@@ -217,9 +227,10 @@ uint32_t regroup_pg_goal(struct mdm_service *svc, const Pb__Pool *pool)
 
 /* ---------------------------------------------------------------- the tick */
 
-void ctl_regroup(struct mdm_service *svc, uint64_t now)
+/* Proposes splits, forks and folds, one at a time. */
+static void ctl_regroup(struct mdm_service *svc, uint64_t now)
 {
-	struct svc_regroup *g = &svc->regroup;
+	struct svc_regroup *g = regroup_of(svc);
 	bool slow = now >= g->queue_ns;
 
 	if (!g->since_ns)
@@ -238,3 +249,8 @@ void ctl_regroup(struct mdm_service *svc, uint64_t now)
 		if (!proposer_in_flight(svc, PROPOSER_REGROUP) && (m->table || slow))
 			try_step(svc, source, m);
 }
+
+const struct controller regroup_controller = {
+	.state_bytes = sizeof(struct svc_regroup),
+	.tick = ctl_regroup,
+};

@@ -8,8 +8,6 @@
 
 /* ---------------------------------------------------------------- ctl_regroup.c */
 
-/* Proposes splits, forks and folds, one at a time. */
-void ctl_regroup(struct mdm_service *svc, uint64_t now);
 /* The pool's PG count, doubled until @devices have MDM_REPLICAS_GOOD replicas each. */
 uint32_t regroup_good_count(const Pb__Pool *pool, uint32_t devices);
 /* The PG count that the pool is to get, by request or automatically; 0 if it stays. */
@@ -20,8 +18,5 @@ struct ash_error regroup_migration_blocker(struct mdm_service *svc, const Pb__Po
 					   const Pb__Migration *m);
 
 /* ---------------------------------------------------------------- ctl_migrate.c */
-
-/* Adds the migrations to a status, and pending growth to its pools. */
-void regroup_report(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

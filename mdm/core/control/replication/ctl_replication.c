@@ -9,32 +9,23 @@
 #define LOOK_MS 500
 #define STALL_MS 5000 /* a shorter one is not logged */
 
-static struct svc_replication *records(struct mdm_service *svc)
-{
-	if (!svc->replication) {
-		svc->replication = ash_xcalloc(1, sizeof(*svc->replication));
-		svc->replication->since_ns = svc_now(svc);
-	}
-	return svc->replication;
-}
+CONTROLLER_STATE(replication, svc_replication)
 
-void replication_forget(struct mdm_service *svc)
+static void replication_forget(struct mdm_service *svc)
 {
-	for (size_t i = 0; svc->replication && i < SDR_DAEMONS_MAX; i++)
-		if (svc->replication->daemons[i].report)
-			ash_pb_free(svc->replication->daemons[i].report);
-	free(svc->replication);
-	svc->replication = NULL;
+	for (size_t i = 0; i < SDR_DAEMONS_MAX; i++)
+		if (replication_of(svc)->daemons[i].report)
+			ash_pb_free(replication_of(svc)->daemons[i].report);
 }
 
 static uint64_t silent_ms(struct mdm_service *svc, const struct sdr_record *d)
 {
-	return (svc_now(svc) - (d ? d->heard_ns : records(svc)->since_ns)) / SVC_MS;
+	return (svc_now(svc) - (d ? d->heard_ns : replication_of(svc)->since_ns)) / SVC_MS;
 }
 
 static struct sdr_record *find_record(struct mdm_service *svc, const ProtobufCBinaryData *guid)
 {
-	struct sdr_record *all = records(svc)->daemons;
+	struct sdr_record *all = replication_of(svc)->daemons;
 
 	for (struct sdr_record *d = all; d < all + SDR_DAEMONS_MAX; d++)
 		if (d->report && mdm_bytes_equal(&d->report->guid, guid))
@@ -64,7 +55,7 @@ bool replication_is_imminent(struct mdm_service *svc)
 
 const Pb__SdrReport *replication_daemon(struct mdm_service *svc, size_t at)
 {
-	const struct sdr_record *all = records(svc)->daemons, *d = &all[at];
+	const struct sdr_record *all = replication_of(svc)->daemons, *d = &all[at];
 
 	if (!svc_serves(svc) || !d->report || silent_ms(svc, d) >= SDR_LEASE_MS)
 		return NULL;
@@ -80,7 +71,7 @@ const Pb__SdrReport *replication_active(struct mdm_service *svc)
 	const Pb__Sdc *sdc = active_sdc(svc);
 	const struct sdr_record *d = sdc ? find_record(svc, &sdc->guid) : NULL;
 
-	return d ? replication_daemon(svc, (size_t)(d - records(svc)->daemons)) : NULL;
+	return d ? replication_daemon(svc, (size_t)(d - replication_of(svc)->daemons)) : NULL;
 }
 
 const Pb__PeerReport *replication_peer_report(struct mdm_service *svc, uint64_t peer)
@@ -103,7 +94,7 @@ static void propose(struct mdm_service *svc, Pb__CmdSdr *body)
 
 static void remember(struct mdm_service *svc, const Pb__SdrReport *report)
 {
-	struct sdr_record *all = records(svc)->daemons, *d = find_record(svc, &report->guid);
+	struct sdr_record *all = replication_of(svc)->daemons, *d = find_record(svc, &report->guid);
 	Pb__SdrReport keyless = *report;
 
 	if (!d) {
@@ -176,10 +167,10 @@ static void watch_for_stall(struct mdm_service *svc, const Pb__ReplicationGroup 
 	log_stall(svc, g, cause.message);
 }
 
-void replication_tick(struct mdm_service *svc, uint64_t now)
+static void replication_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Replication *r = mdm_replication(svc->st);
-	struct svc_replication *own = records(svc);
+	struct svc_replication *own = replication_of(svc);
 
 	if (proposer_in_flight(svc, PROPOSER_REPLICATION) || now < own->look_ns || !r->n_groups ||
 	    !replication_is_known(svc))
@@ -201,3 +192,21 @@ void replication_tick(struct mdm_service *svc, uint64_t now)
 		propose(svc, &c);
 	}
 }
+
+static void replication_start(struct mdm_service *svc)
+{
+	replication_of(svc)->since_ns = svc_now(svc);
+}
+
+static void report(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	replication_report(svc, q, false);
+}
+
+const struct controller replication_controller = {
+	.state_bytes = sizeof(struct svc_replication),
+	.start = replication_start,
+	.release = replication_forget,
+	.tick = replication_tick,
+	.report = report,
+};

@@ -26,8 +26,6 @@ struct svc_replication {
 
 /* ---------------------------------------------------------------- ctl_replication.c */
 
-void replication_forget(struct mdm_service *svc);
-void replication_tick(struct mdm_service *svc, uint64_t now);
 /* Records the report, and activates its daemon if no other is active. Return: it is active. */
 bool replication_heartbeat(struct mdm_service *svc, const Pb__SdrReport *report);
 /* The last report of a running daemon, or NULL. @at: below SDR_DAEMONS_MAX. */

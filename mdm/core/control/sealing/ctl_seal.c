@@ -152,9 +152,9 @@ static bool step_devices(struct mdm_service *svc, Pb__SealStep step,
 /* Comparing all devices is quadratic, and fill levels change slowly. */
 static bool step_balance(struct mdm_service *svc, uint64_t now)
 {
-	if (now < svc->seal->balance_ns || !room_known(svc))
+	if (now < seal_of(svc)->balance_ns || !room_known(svc))
 		return false;
-	svc->seal->balance_ns =
+	seal_of(svc)->balance_ns =
 		now + (1000 + svc->st->table[PB__KIND__KIND_DEVICE].count * 100) * SVC_MS;
 	return step_devices(svc, PB__SEAL_STEP__SEAL_STEP_KEEP, may_keep) ||
 	       step_devices(svc, PB__SEAL_STEP__SEAL_STEP_SHED, must_shed);
@@ -166,7 +166,7 @@ static bool step_numbers(struct mdm_service *svc)
 	struct step s = {.c = PB__CMD_SEAL_STEP__INIT};
 	uint64_t number;
 
-	for (size_t at = 0; ash_htab_next(&svc->seal->named, &at, &number);)
+	for (size_t at = 0; ash_htab_next(&seal_of(svc)->named, &at, &number);)
 		if (number <= ASH_DEVICE_NUMBER_MAX)
 			s.c.number = MAX(s.c.number, (uint32_t)number);
 	return s.c.number > svc->st->system->last_device_number &&
@@ -220,7 +220,7 @@ static bool step_requests(struct mdm_service *svc)
 	struct step s = {.c = PB__CMD_SEAL_STEP__INIT};
 	bool any = false;
 
-	if (svc->seal->idle_version == svc->st->version)
+	if (seal_of(svc)->idle_version == svc->st->version)
 		return false;
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		const Pb__Pool *pool =
@@ -233,7 +233,7 @@ static bool step_requests(struct mdm_service *svc)
 			add_id(&s, vol->id);
 	}
 	if (!any)
-		svc->seal->idle_version = svc->st->version;
+		seal_of(svc)->idle_version = svc->st->version;
 	return s.c.n_ids && propose(svc, PB__SEAL_STEP__SEAL_STEP_REQUESTS_DONE, &s);
 }
 
@@ -306,7 +306,7 @@ static void watch(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
 	watch_shards(svc, pool, t);
 }
 
-void ctl_seal(struct mdm_service *svc, uint64_t now)
+static void ctl_seal(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_seal *seal = seal_refresh(svc);
 
@@ -319,3 +319,17 @@ void ctl_seal(struct mdm_service *svc, uint64_t now)
 			watch(svc, pool, now);
 	step(svc, now);
 }
+
+static void report(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	if (svc_serves(svc))
+		seal_status(svc, q);
+}
+
+const struct controller seal_controller = {
+	.state_bytes = sizeof(struct svc_seal),
+	.release = seal_forget,
+	.tick = ctl_seal,
+	.report = report,
+	.part = REPORT_DATA,
+};

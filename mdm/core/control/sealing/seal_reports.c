@@ -62,16 +62,12 @@ static void free_table(void *value)
 
 void seal_forget(struct mdm_service *svc)
 {
-	struct svc_seal *seal = svc->seal;
+	struct svc_seal *seal = seal_of(svc);
 
-	if (!seal)
-		return;
 	free_all(&seal->tables, free_table);
 	free_all(&seal->reports, free_report);
 	free_all(&seal->nodes, free);
 	ash_htab_done(&seal->named);
-	free(seal);
-	svc->seal = NULL;
 }
 
 void seal_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from)
@@ -80,18 +76,16 @@ void seal_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceS
 
 	if (!from->seal)
 		return;
-	if (!svc->seal)
-		svc->seal = ash_xcalloc(1, sizeof(*svc->seal));
-	kept = find_or_add(&svc->seal->reports, dev->id, sizeof(*kept));
+	seal_of(svc)->active = true;
+	kept = find_or_add(&seal_of(svc)->reports, dev->id, sizeof(*kept));
 	ash_pb_free(kept->pb);
 	*kept = (struct kept_report){from->incarnation, ash_pb_clone(from->seal)};
-	svc->seal->changed = true;
+	seal_of(svc)->changed = true;
 }
 
 const Pb__SealReport *seal_report(struct mdm_service *svc, const Pb__Device *dev)
 {
-	const struct kept_report *kept =
-		svc->seal ? ash_htab_get(&svc->seal->reports, dev->id) : NULL;
+	const struct kept_report *kept = ash_htab_get(&seal_of(svc)->reports, dev->id);
 
 	return kept && kept->incarnation == dev->incarnation && mdm_device_usable(svc->st, dev)
 		       ? kept->pb
@@ -150,7 +144,7 @@ static void follow_rows(const struct mdm_state *st, const Pb__Pool *pool, struct
 
 static void follow_map(struct mdm_service *svc)
 {
-	struct svc_seal *seal = svc->seal;
+	struct svc_seal *seal = seal_of(svc);
 	struct ash_htab tables = {0}, reports = {0};
 
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
@@ -271,7 +265,7 @@ static void add_use(struct svc_seal *seal, struct seal_table *t, const Pb__SealU
 /* A device that has handed over all its PGs has nothing to say any more. Return: its uses. */
 static size_t add_report(struct mdm_service *svc, const Pb__Device *dev, const Pb__SealReport *r)
 {
-	struct svc_seal *seal = svc->seal;
+	struct svc_seal *seal = seal_of(svc);
 	bool leads = false;
 
 	for (size_t i = 0; i < r->n_uses; i++) {
@@ -327,7 +321,7 @@ static void reset_sums(struct mdm_service *svc, struct seal_table *t)
 
 static void tally(struct mdm_service *svc)
 {
-	struct svc_seal *seal = svc->seal;
+	struct svc_seal *seal = seal_of(svc);
 	struct seal_table *t;
 	size_t uses = 0;
 
@@ -352,12 +346,11 @@ static bool is_in_use(const struct mdm_state *st)
 
 struct svc_seal *seal_refresh(struct mdm_service *svc)
 {
-	struct svc_seal *seal = svc->seal;
+	struct svc_seal *seal = seal_of(svc);
 
-	if (!seal && !is_in_use(svc->st))
+	if (!seal->active && !is_in_use(svc->st))
 		return NULL;
-	if (!seal)
-		seal = svc->seal = ash_xcalloc(1, sizeof(*seal));
+	seal->active = true;
 	if (seal->version != svc->st->version) {
 		follow_map(svc);
 		seal->changed = true;
@@ -369,18 +362,17 @@ struct svc_seal *seal_refresh(struct mdm_service *svc)
 
 struct seal_table *seal_table(struct mdm_service *svc, uint64_t id)
 {
-	return seal_refresh(svc) ? ash_htab_get(&svc->seal->tables, id) : NULL;
+	return seal_refresh(svc) ? ash_htab_get(&seal_of(svc)->tables, id) : NULL;
 }
 
 uint64_t seal_named(struct mdm_service *svc, const Pb__Device *dev)
 {
-	return svc->seal && dev->number ? (uintptr_t)ash_htab_get(&svc->seal->named, dev->number)
-					: 0;
+	return dev->number ? (uintptr_t)ash_htab_get(&seal_of(svc)->named, dev->number) : 0;
 }
 
 void seal_counts_add_node(struct mdm_service *svc, struct seal_counts *to, uint64_t node)
 {
-	const struct seal_counts *counts = svc->seal ? ash_htab_get(&svc->seal->nodes, node) : NULL;
+	const struct seal_counts *counts = ash_htab_get(&seal_of(svc)->nodes, node);
 
 	if (counts)
 		seal_counts_add(to, counts);

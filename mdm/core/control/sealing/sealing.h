@@ -63,7 +63,10 @@ struct svc_seal {
 	uint64_t idle_version;	 /* of a map in which no volume has a seal_request */
 	uint64_t tally_ns, step_ns, balance_ns;
 	bool changed;
+	bool active; /* a pool has used sealing, or an SDS has reported on it */
 };
+
+CONTROLLER_STATE(seal, svc_seal)
 
 void seal_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);
 void seal_forget(struct mdm_service *svc);
@@ -118,8 +121,6 @@ uint64_t seal_chunks_to_migrate(struct mdm_service *svc, const Pb__Pool *table);
 struct ash_error seal_check_arrived(struct mdm_service *svc, const Pb__Pool *table);
 
 /* ---------------------------------------------------------------- ctl_seal.c */
-
-void ctl_seal(struct mdm_service *svc, uint64_t now);
 
 /* ---------------------------------------------------------------- seal_status.c */
 

@@ -13,6 +13,12 @@
 #define STEP_MS 1000 /* for new keys to reach idle clients, which no SDS reports */
 #define NAMES_MAX 6
 
+struct svc_data_keys {
+	uint64_t step_ns; /* of the last step of a rotation */
+};
+
+CONTROLLER_STATE(data_keys, svc_data_keys)
+
 /* The nodes that something waits for. */
 struct laggards {
 	uint64_t id[NAMES_MAX];
@@ -81,7 +87,7 @@ static struct laggards revocation_laggards(const struct mdm_service *svc, uint64
 
 static void on_step(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	svc->data_keys_step_ns = svc_now(svc);
+	data_keys_of(svc)->step_ns = svc_now(svc);
 }
 
 static bool next_step(struct mdm_service *svc, uint64_t now, Pb__CmdDataSecret *step)
@@ -100,7 +106,8 @@ static bool next_step(struct mdm_service *svc, uint64_t now, Pb__CmdDataSecret *
 
 		if (!ring || (ring->n_keys == 1 && ring->rotation_due))
 			step->add.len = ASH_AUTH_KEY_BYTES;
-		else if (ring->n_keys == 2 && now >= svc->data_keys_step_ns + STEP_MS * SVC_MS &&
+		else if (ring->n_keys == 2 &&
+			 now >= data_keys_of(svc)->step_ns + STEP_MS * SVC_MS &&
 			 (ring->forced || !rotation_laggards(svc, ring).count))
 			step->retire = ring->keys[1]->generation;
 		else
@@ -117,7 +124,7 @@ static bool next_step(struct mdm_service *svc, uint64_t now, Pb__CmdDataSecret *
 	return step->confirm != 0;
 }
 
-void ctl_data_keys(struct mdm_service *svc, uint64_t now)
+static void ctl_data_keys(struct mdm_service *svc, uint64_t now)
 {
 	Pb__CmdDataSecret step = PB__CMD_DATA_SECRET__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -193,7 +200,7 @@ void data_keys_status(struct mdm_service *svc, Pb__SecurityStatus *status)
 		note_unauthenticated(svc, status);
 }
 
-void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply)
+static void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply)
 {
 	Pb__SecurityStatus *status = ash_pb_clone(&(Pb__SecurityStatus)PB__SECURITY_STATUS__INIT);
 
@@ -204,3 +211,9 @@ void data_keys_health(struct mdm_service *svc, Pb__QueryReply *reply)
 			       status->pending[i]);
 	ash_pb_free(status);
 }
+
+const struct controller data_keys_controller = {
+	.state_bytes = sizeof(struct svc_data_keys),
+	.tick = ctl_data_keys,
+	.report = data_keys_health,
+};

@@ -12,6 +12,13 @@
 /* A gateway polls every 5 s, possibly at a follower, and a client may be between two leaders. */
 #define ABSENT_MS 8000
 
+struct svc_trust {
+	uint64_t due_ns;
+	uint64_t epoch, epoch_ns; /* of trust, and since when this leader has seen it */
+};
+
+CONTROLLER_STATE(security, svc_trust)
+
 static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 	Pb__TrustPhase phase = mdm_security(svc->st)->phase;
@@ -19,7 +26,7 @@ static void on_applied(struct mdm_service *svc, void *arg, int result, const str
 						       phase == PB__TRUST_PHASE__TRUST_USE);
 	uint64_t wait_ms = result || ash_failed(&res->err) ? IDLE_MS : 0;
 
-	svc->security_ns = svc_now(svc) + (rotating ? PHASE_MIN_MS : wait_ms) * SVC_MS;
+	security_of(svc)->due_ns = svc_now(svc) + (rotating ? PHASE_MIN_MS : wait_ms) * SVC_MS;
 }
 
 static void propose(struct mdm_service *svc, Pb__SecurityChange *change)
@@ -47,8 +54,8 @@ static bool is_connected(struct mdm_service *svc, const Pb__Credential *c)
 static bool may_be_running(struct mdm_service *svc, const Pb__Credential *c)
 {
 	const Pb__Sds *sds = c->kind == ASH_ID_SDS ? mdm_credential_object(svc->st, c) : NULL;
-	bool early = svc->trust_epoch != mdm_security(svc->st)->epoch ||
-		     svc_now(svc) < svc->trust_epoch_ns + ABSENT_MS * SVC_MS;
+	bool early = security_of(svc)->epoch != mdm_security(svc->st)->epoch ||
+		     svc_now(svc) < security_of(svc)->epoch_ns + ABSENT_MS * SVC_MS;
 
 	if (sds)
 		return sds->up;
@@ -154,7 +161,8 @@ void ctl_security_backed_up(struct mdm_service *svc)
 	proposer_submit(svc, PROPOSER_CREDENTIALS, &cmd, NULL, NULL);
 }
 
-void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
+/* Warns while a rotation waits, and about the holders and the backup that one left behind. */
+static void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	size_t count = ctl_security_stragglers(svc, NULL);
 
@@ -220,19 +228,20 @@ static void end_phase(struct mdm_service *svc)
 		ash_pb_free(ca);
 }
 
-void ctl_security(struct mdm_service *svc, uint64_t now)
+/* Ends confirmed trust phases, and revokes the credentials of removed nodes. */
+static void ctl_security(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Security *sec = mdm_security(svc->st);
 
-	if (svc->trust_epoch != sec->epoch) {
-		svc->trust_epoch = sec->epoch;
-		svc->trust_epoch_ns = now;
+	if (security_of(svc)->epoch != sec->epoch) {
+		security_of(svc)->epoch = sec->epoch;
+		security_of(svc)->epoch_ns = now;
 	}
-	if (!sec->epoch || !svc->port->new_authority || now < svc->security_ns ||
+	if (!sec->epoch || !svc->port->new_authority || now < security_of(svc)->due_ns ||
 	    proposer_in_flight(svc, PROPOSER_SECURITY))
 		return;
 	if (mdm_security_mode(svc->st)) {
-		svc->security_ns = now + IDLE_MS * SVC_MS;
+		security_of(svc)->due_ns = now + IDLE_MS * SVC_MS;
 		for (size_t i = 0; i < sec->n_credentials; i++)
 			if (follow_membership(svc, sec->credentials[i]))
 				return;
@@ -241,3 +250,9 @@ void ctl_security(struct mdm_service *svc, uint64_t now)
 							: !ctl_security_stragglers(svc, NULL))
 		end_phase(svc);
 }
+
+const struct controller security_controller = {
+	.state_bytes = sizeof(struct svc_trust),
+	.tick = ctl_security,
+	.report = ctl_security_health,
+};

@@ -8,7 +8,6 @@
 #include "mdm/core/state/security/data_keys.h"
 
 /* ctl_data_keys.c */
-void ctl_data_keys(struct mdm_service *svc, uint64_t now);
 /* Adds what rotations and revocations wait for, and what enforcement would cut off. */
 void data_keys_status(struct mdm_service *svc, Pb__SecurityStatus *status);
 

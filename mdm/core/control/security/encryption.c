@@ -367,7 +367,7 @@ bool encryption_refuses_sds(const struct mdm_service *svc, uint64_t sds)
 	return refused;
 }
 
-void encryption_health(struct mdm_service *svc, Pb__QueryReply *reply)
+static void encryption_health(struct mdm_service *svc, Pb__QueryReply *reply)
 {
 	struct names plaintext = {0}, refused = {0};
 	struct ash_htab facts = {0};
@@ -404,3 +404,7 @@ void encryption_health(struct mdm_service *svc, Pb__QueryReply *reply)
 	ash_pb_free(status);
 	ash_htab_done(&facts);
 }
+
+const struct controller encryption_controller = {
+	.report = encryption_health,
+};

@@ -7,8 +7,6 @@
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/leader/leader.h"
 
-/* Ends confirmed trust phases, and revokes the credentials of removed nodes. */
-void ctl_security(struct mdm_service *svc, uint64_t now);
 /* Counts the holders that the current phase waits for, and names them in @status unless NULL. */
 size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status);
 /* Records which CA the backup that was just taken depends on. Only the leader can. */

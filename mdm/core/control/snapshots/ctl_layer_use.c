@@ -300,7 +300,7 @@ static void warn_policy(struct mdm_service *svc, Pb__QueryReply *q,
 			       policy->name, policy->error);
 }
 
-void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q)
+static void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	struct tally t = {.svc = svc, .q = q};
 
@@ -331,3 +331,8 @@ void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q)
 	ash_htab_done(&t.by_layer);
 	free(t.use);
 }
+
+const struct controller layer_use_controller = {
+	.report = layer_use_report,
+	.part = REPORT_DATA,
+};

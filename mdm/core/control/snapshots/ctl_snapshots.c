@@ -13,15 +13,6 @@
 #define RETRY_MIN_S 2 /* between attempts at a missed slot */
 #define RETRY_MAX_S 300
 
-struct svc_snapshots *snapshots_of(struct mdm_service *svc)
-{
-	if (!svc->snapshots) {
-		svc->snapshots = ash_xcalloc(1, sizeof(*svc->snapshots));
-		ash_list_init(&svc->snapshots->jobs);
-	}
-	return svc->snapshots;
-}
-
 static void clear_table(struct ash_htab *table, void (*release)(void *value))
 {
 	void *value;
@@ -44,7 +35,7 @@ static void free_report(void *value)
 	free(report);
 }
 
-void snapshots_forget(struct mdm_service *svc)
+static void snapshots_forget(struct mdm_service *svc)
 {
 	struct svc_snapshots *s = snapshots_of(svc);
 
@@ -56,8 +47,6 @@ void snapshots_forget(struct mdm_service *svc)
 	ash_htab_done(&s->retry_ms);
 	ash_htab_done(&s->agenda.policies);
 	merges_forget(&s->merges);
-	free(s);
-	svc->snapshots = NULL;
 }
 
 void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void *body)
@@ -258,7 +247,7 @@ static void end_job(struct mdm_service *svc, struct cut_job *job)
 	cut_job_free(job);
 }
 
-void snapshots_tick(struct mdm_service *svc, uint64_t now)
+static void snapshots_tick(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_snapshots *s = snapshots_of(svc);
 	Pb__CmdExpire expire = PB__CMD_EXPIRE__INIT;
@@ -291,3 +280,15 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 		if (ash_htab_get(&agenda->policies, policy->id))
 			run_policy(svc, policy, unix_s);
 }
+
+static void snapshots_start(struct mdm_service *svc)
+{
+	ash_list_init(&snapshots_of(svc)->jobs);
+}
+
+const struct controller snapshots_controller = {
+	.state_bytes = sizeof(struct svc_snapshots),
+	.start = snapshots_start,
+	.release = snapshots_forget,
+	.tick = snapshots_tick,
+};

@@ -56,11 +56,10 @@ struct svc_snapshots {
 	struct ash_htab retry_ms; /* by policy: when to repeat a missed slot; the value itself */
 };
 
+CONTROLLER_STATE(snapshots, svc_snapshots)
+
 /* ---------------------------------------------------------------- ctl_snapshots.c */
 
-struct svc_snapshots *snapshots_of(struct mdm_service *svc);
-void snapshots_forget(struct mdm_service *svc);
-void snapshots_tick(struct mdm_service *svc, uint64_t now);
 void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartbeat *hb);
 const struct snapshot_report *snapshots_report(struct mdm_service *svc, uint64_t sds);
 /* Proposes housekeeping, which the tick repeats if it fails. */
@@ -75,8 +74,6 @@ void temporary_hide(const struct mdm_state *st, Pb__QueryReply *q);
 
 /* ---------------------------------------------------------------- ctl_lost.c */
 
-/* Adds a warning for each volume with lost blocks to a status. */
-void lost_report(struct mdm_service *svc, Pb__QueryReply *q);
 /* Writes `, such as offset N of volume "V"` for a lost block that @dev has reported, or "". */
 void lost_describe(struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room);
 /* Raises BLOCKS_DIFFERED for each range of the heartbeat that this leader has not named yet. */
@@ -99,6 +96,5 @@ void cut_abandon_orphans(struct mdm_service *svc);
 
 /* The space that its incomplete recovery points take. */
 uint64_t layer_use_staged(struct mdm_service *svc, const Pb__ReplicationGroup *g);
-void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

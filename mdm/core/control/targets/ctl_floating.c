@@ -136,7 +136,8 @@ static const Pb__TargetNode *sought_at(struct mdm_service *svc, size_t position,
 {
 	const Pb__FloatingPortal *f = mdm_targets(svc->st)->floating[position];
 	const Pb__TargetNode *node = choose(svc, f, SOUGHT);
-	__typeof__(*svc->targets->floating.sought) *s = &svc->targets->floating.sought[position];
+	__typeof__(*targets_of(svc)->floating.sought) *s =
+		&targets_of(svc)->floating.sought[position];
 
 	if (!node || s->portal != f->id)
 		s->since_ns = now;
@@ -286,10 +287,14 @@ static void check_portal(struct mdm_service *svc, Pb__QueryReply *q, const Pb__F
 	}
 }
 
-void floating_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void floating_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const Pb__Targets *t = mdm_targets(svc->st);
 
 	for (size_t i = 0; svc_serves(svc) && i < t->n_floating; i++)
 		check_portal(svc, q, t->floating[i]);
 }
+
+const struct controller floating_controller = {
+	.report = floating_health,
+};

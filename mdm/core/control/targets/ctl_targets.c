@@ -28,13 +28,6 @@
 
 /* ---------------------------------------------------------------- records */
 
-struct svc_targets *targets_of(struct mdm_service *svc)
-{
-	if (!svc->targets)
-		svc->targets = ash_xcalloc(1, sizeof(*svc->targets));
-	return svc->targets;
-}
-
 struct svc_target_node *targets_record(struct mdm_service *svc, const Pb__TargetNode *node)
 {
 	struct svc_target_node *record = &targets_of(svc)->nodes[node->index];
@@ -46,20 +39,16 @@ struct svc_target_node *targets_record(struct mdm_service *svc, const Pb__Target
 	return record;
 }
 
-void targets_forget(struct mdm_service *svc)
+static void targets_forget(struct mdm_service *svc)
 {
-	struct svc_targets *t = svc->targets;
+	struct svc_targets *t = targets_of(svc);
 
-	if (!t)
-		return;
 	for (size_t i = 0; i <= MDM_TARGET_NODES_MAX; i++)
 		targets_record_clear(&t->nodes[i]);
 	ash_pb_free(t->view);
 	ash_pb_free(t->spaces);
 	stranded_forget(&t->stranded);
 	ash_htab_done(&t->moves);
-	free(t);
-	svc->targets = NULL;
 }
 
 static bool has_session(const struct mdm_service *svc, const struct svc_target_node *record)
@@ -404,7 +393,7 @@ static void continue_move(struct plan *p, const Pb__Publication *pub)
 {
 	const Pb__TargetNode *next = mdm_target_node(p->svc->st, pub->next_owner);
 	const Pb__UnitReport *report = targets_unit_report(p->svc, pub);
-	struct ash_htab *moves = &p->svc->targets->moves;
+	struct ash_htab *moves = &targets_of(p->svc)->moves;
 	uintptr_t now_ms = p->now / SVC_MS + 1,
 		  since_ms = (uintptr_t)ash_htab_get(moves, pub->volume);
 
@@ -517,7 +506,7 @@ static void look_at_targets(struct plan *p)
 		moving |= pub->next_owner != 0;
 	}
 	if (!moving)
-		ash_htab_done(&p->svc->targets->moves);
+		ash_htab_done(&targets_of(p->svc)->moves);
 	if (!moving && !p->cmd.n_changes && all_are_served(p))
 		balance(p);
 }
@@ -541,7 +530,7 @@ static void reconcile(struct plan *p)
 			change(p, ash_publication_target(t, pub), owner, false);
 	}
 	if (!p->sweep && !p->cmd.n_changes)
-		p->svc->targets->reconciled = true;
+		targets_of(p->svc)->reconciled = true;
 }
 
 /* ---------------------------------------------------------------- fences */
@@ -585,7 +574,7 @@ static void release_fences(struct mdm_service *svc)
 
 /* ---------------------------------------------------------------- the tick */
 
-void targets_tick(struct mdm_service *svc, uint64_t now)
+static void targets_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Targets *targets = mdm_targets(svc->st);
 	struct svc_targets *t = targets_of(svc);
@@ -682,7 +671,7 @@ static void check_portals(Pb__QueryReply *q, const Pb__TargetNode *node, const c
 	}
 }
 
-void targets_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void targets_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const Pb__Targets *t = mdm_targets(svc->st);
 	size_t unserved = 0;
@@ -731,3 +720,10 @@ void targets_health(struct mdm_service *svc, Pb__QueryReply *q)
 			       "%zu more published volumes are not served",
 			       unserved - NAMED_VOLUMES);
 }
+
+const struct controller targets_controller = {
+	.state_bytes = sizeof(struct svc_targets),
+	.release = targets_forget,
+	.tick = targets_tick,
+	.report = targets_health,
+};

@@ -63,7 +63,7 @@ static const Pb__Publication *explain(struct mdm_service *svc, const struct stra
 /* One broken link strands a host on many volumes, which the status lists. */
 static void raise_event(struct mdm_service *svc, const struct stranded_host *h)
 {
-	struct svc_stranded *s = &svc->targets->stranded;
+	struct svc_stranded *s = &targets_of(svc)->stranded;
 	char object[80], text[TEXT_BYTES];
 
 	if (s->event_ns && h->at_ns - s->event_ns < EVENT_GAP_MS * SVC_MS)
@@ -78,7 +78,7 @@ static void raise_event(struct mdm_service *svc, const struct stranded_host *h)
 static void remember(struct mdm_service *svc, const Pb__WaitingHost *host, uint64_t sdc,
 		     uint64_t now)
 {
-	struct svc_stranded *s = &svc->targets->stranded;
+	struct svc_stranded *s = &targets_of(svc)->stranded;
 	size_t i = 0;
 
 	while (i < s->count && s->hosts[i].host->key != host->key)
@@ -135,7 +135,7 @@ void stranded_describe(struct mdm_service *svc, Pb__Targets *t)
 	}
 }
 
-void stranded_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void stranded_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const struct svc_stranded *s = &targets_of(svc)->stranded;
 	char text[TEXT_BYTES];
@@ -162,3 +162,7 @@ void stranded_forget(struct svc_stranded *s)
 	for (size_t i = 0; i < s->count; i++)
 		ash_pb_free(s->hosts[i].host);
 }
+
+const struct controller stranded_controller = {
+	.report = stranded_health,
+};

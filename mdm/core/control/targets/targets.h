@@ -33,8 +33,8 @@ struct svc_targets {
 	struct svc_stranded stranded;
 };
 
-/* Both create what is missing. */
-struct svc_targets *targets_of(struct mdm_service *svc);
+CONTROLLER_STATE(targets, svc_targets)
+
 struct svc_target_node *targets_record(struct mdm_service *svc, const Pb__TargetNode *node);
 /* Whether the process that last reported still has a session and is not overdue. */
 bool targets_node_is_alive(struct mdm_service *svc, const struct svc_target_node *record);
@@ -52,9 +52,6 @@ size_t targets_wanted(const struct svc_target_node *record, uint64_t *ret_volume
 const Pb__ReservationState *targets_reservations(struct mdm_service *svc,
 						 const Pb__Publication *pub);
 void targets_record_clear(struct svc_target_node *record);
-
-void targets_tick(struct mdm_service *svc, uint64_t now);
-void targets_forget(struct mdm_service *svc);
 
 /* target_space.c: lends the usage of the pools to @answer, until the next call. */
 void targets_tell_spaces(struct mdm_service *svc, Pb__Targets *answer);

@@ -16,7 +16,4 @@ struct ash_error admin_agent_resolve(struct mdm_service *svc, const Pb__Admin *r
 /* svc_agent_relay.c */
 void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r);
 
-/* svc_agent_quorum.c: each tick. */
-void svc_agent_quorum(struct mdm_service *svc, uint64_t now);
-
 #endif

@@ -93,10 +93,10 @@ static void on_switched(struct mdm_session *s, const Pb__Reply *reply)
 	char address[MDM_AGENT_ADDRESS_TEXT];
 	struct ash_error err = ash_error_ok();
 
-	svc->agents->switching = false;
+	agents_of(svc)->switching = false;
 	if (!count)
 		return;
-	svc->agents->quorum_ns = svc_now(svc) + RETRY_MS * SVC_MS;
+	agents_of(svc)->quorum_ns = svc_now(svc) + RETRY_MS * SVC_MS;
 	for (size_t i = 0; i < count; i++) {
 		*agent_link(svc, joiners[i])->problem = '\0';
 		if (!strstr(reply->error->message,
@@ -113,7 +113,7 @@ static void on_switched(struct mdm_session *s, const Pb__Reply *reply)
 
 static void request(struct mdm_service *svc, const Pb__MdmChange *change)
 {
-	struct svc_agents *all = svc->agents;
+	struct svc_agents *all = agents_of(svc);
 
 	if (!all->session) {
 		all->session = ash_xcalloc(1, sizeof(*all->session));
@@ -236,16 +236,16 @@ static bool withdraw(struct mdm_service *svc, const Pb__Agent *joiner)
 	return false;
 }
 
-void svc_agent_quorum(struct mdm_service *svc, uint64_t now)
+static void svc_agent_quorum(struct mdm_service *svc, uint64_t now)
 {
 	uint32_t members = (uint32_t)svc->st->table[PB__KIND__KIND_MDM].count;
 	const Pb__Agent *joiners[STEP] = {NULL};
 	size_t count;
 
 	if (!mdm_agents(svc->st)->n_agents || now < agents_of(svc)->quorum_ns ||
-	    svc->agents->switching || !proposer_is_ready(svc, PROPOSER_AGENTS, now))
+	    agents_of(svc)->switching || !proposer_is_ready(svc, PROPOSER_AGENTS, now))
 		return;
-	svc->agents->quorum_ns = now + LOOK_MS * SVC_MS;
+	agents_of(svc)->quorum_ns = now + LOOK_MS * SVC_MS;
 	if (replace_former(svc) || members % 2 == 0 ||
 	    members + STEP > mdm_agents(svc->st)->mdm_count)
 		return;
@@ -259,3 +259,7 @@ void svc_agent_quorum(struct mdm_service *svc, uint64_t now)
 	else
 		assign(svc, joiners[0]);
 }
+
+const struct controller quorum_controller = {
+	.tick = svc_agent_quorum,
+};

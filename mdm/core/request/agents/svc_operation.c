@@ -41,6 +41,8 @@ struct svc_operations {
 	uint64_t last_request;
 };
 
+CONTROLLER_STATE(operations, svc_operations)
+
 static bool is_transient(int code)
 {
 	return code == ASH_E_UNREACHABLE || code == ASH_E_NOT_LEADER || code == ASH_E_STALE ||
@@ -62,7 +64,7 @@ static void on_reply(struct mdm_session *s, const Pb__Reply *reply)
 	size_t cursor = 0;
 	struct run *r;
 
-	while ((r = ash_htab_next(&s->svc->operations->runs, &cursor, NULL))) {
+	while ((r = ash_htab_next(&operations_of(s->svc)->runs, &cursor, NULL))) {
 		if (r->request != reply->id)
 			continue;
 		r->request = r->look_ns = 0;
@@ -79,13 +81,8 @@ static struct run *run_of(struct mdm_service *svc, const Pb__Operation *op)
 {
 	struct run *r;
 
-	if (!svc->operations) {
-		svc->operations = ash_xcalloc(1, sizeof(*svc->operations));
-		svc->operations->session =
-			(struct mdm_session){.svc = svc, .role = SVC_CLI, .deliver = on_reply};
-	}
-	r = ash_htab_get(&svc->operations->runs, op->id);
-	if (!r && ash_htab_put(&svc->operations->runs, op->id, r = ash_xcalloc(1, sizeof(*r))))
+	r = ash_htab_get(&operations_of(svc)->runs, op->id);
+	if (!r && ash_htab_put(&operations_of(svc)->runs, op->id, r = ash_xcalloc(1, sizeof(*r))))
 		abort();
 	if (r->step != ash_operation_steps_done(op)) {
 		agent_order_cancel(svc, r->order);
@@ -96,27 +93,21 @@ static struct run *run_of(struct mdm_service *svc, const Pb__Operation *op)
 
 static void end_run(struct mdm_service *svc, const Pb__Operation *op)
 {
-	struct run *r = svc->operations ? ash_htab_remove(&svc->operations->runs, op->id) : NULL;
+	struct run *r = ash_htab_remove(&operations_of(svc)->runs, op->id);
 
 	if (r)
 		agent_order_cancel(svc, r->order);
 	free(r);
 }
 
-void operations_forget(struct mdm_service *svc)
+static void operations_forget(struct mdm_service *svc)
 {
 	size_t cursor = 0;
 	struct run *r;
 
-	if (!svc->operations)
-		return;
-	while ((r = ash_htab_next(&svc->operations->runs, &cursor, NULL)))
+	while ((r = ash_htab_next(&operations_of(svc)->runs, &cursor, NULL)))
 		free(r);
-	ash_htab_done(&svc->operations->runs);
-	if (svc->closing) {
-		free(svc->operations);
-		svc->operations = NULL;
-	}
+	ash_htab_done(&operations_of(svc)->runs);
 }
 
 /* ---------------------------------------------------------------- steps */
@@ -124,7 +115,7 @@ void operations_forget(struct mdm_service *svc)
 static void send_request(struct mdm_service *svc, const Pb__Operation *op, struct run *r,
 			 Pb__Request *req)
 {
-	struct mdm_session *s = &svc->operations->session;
+	struct mdm_session *s = &operations_of(svc)->session;
 	Pb__StepClaim claim = PB__STEP_CLAIM__INIT;
 	Pb__Command terms = PB__COMMAND__INIT;
 
@@ -135,7 +126,7 @@ static void send_request(struct mdm_service *svc, const Pb__Operation *op, struc
 	s->terms = ash_operation_step(op)->kind == ASH_STEP(RESTART) ? NULL : ash_pb_clone(&terms);
 	s->principal = (struct mdm_principal){.kind = ASH_ID_MDM, .audited = true};
 	snprintf(s->principal.name, sizeof(s->principal.name), MDM_OPERATION_ACTOR, op->id);
-	r->request = ++svc->operations->last_request;
+	r->request = ++operations_of(svc)->last_request;
 	r->rolling = ash_operation_is_rolling(op);
 	if (req->r_case == PB__REQUEST__R_ADMIN)
 		svc_admin(s, r->request, req->admin);
@@ -272,7 +263,7 @@ static void look(struct mdm_service *svc, const Pb__Operation *op, struct run *r
 	ash_pb_free(v.request);
 }
 
-void operations_tick(struct mdm_service *svc, uint64_t now)
+static void operations_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Operations *all = mdm_operations(svc->st);
 
@@ -309,7 +300,7 @@ void operations_report(struct mdm_service *svc, bool all, Pb__QueryReply *q)
 	}
 }
 
-void operations_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void operations_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	MDM_EACH_UNFINISHED(svc->st, op) {
 		char id[24], title[ASH_OPERATION_TITLE];
@@ -322,3 +313,26 @@ void operations_health(struct mdm_service *svc, Pb__QueryReply *q)
 				       id, ash_operation_title(op, title), op->reason, id);
 	}
 }
+
+static void operations_start(struct mdm_service *svc)
+{
+	struct mdm_session *s = &operations_of(svc)->session;
+
+	if (!s->svc)
+		*s = (struct mdm_session){.svc = svc, .role = SVC_CLI, .deliver = on_reply};
+}
+
+static void report(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	operations_health(svc, q);
+	operations_report(svc, false, q);
+}
+
+const struct controller operations_controller = {
+	.state_bytes = sizeof(struct svc_operations),
+	.start = operations_start,
+	.release = operations_forget,
+	.keeps_state = true,
+	.tick = operations_tick,
+	.report = report,
+};

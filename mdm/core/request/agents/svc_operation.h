@@ -6,11 +6,7 @@
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/hooks.h"
 
-/* svc_operation.c */
-void operations_tick(struct mdm_service *svc, uint64_t now);
-void operations_forget(struct mdm_service *svc);
-
-/* The rest are members of struct mdm_command. */
+/* These are members of struct mdm_command. */
 
 /* admin_operation.c */
 unsigned admin_operation_rights(const Pb__Command *cmd);

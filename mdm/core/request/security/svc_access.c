@@ -356,7 +356,7 @@ static void warn_of_expiry(const Pb__ApiKey *key, uint64_t unix_ms, Pb__QueryRep
 		key->name, ASH_PLURAL((left_s + DAY_S - 1) / DAY_S), key->name);
 }
 
-void svc_access_health(struct mdm_service *svc, Pb__QueryReply *q)
+static void svc_access_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const Pb__Access *a = mdm_access(svc->st);
 	size_t exceptions = 0;
@@ -378,3 +378,7 @@ void svc_access_health(struct mdm_service *svc, Pb__QueryReply *q)
 			q, MDM_WARNING, "SECURITY_EXCEPTIONS", NULL, NULL,
 			"exceptions admit callers without credentials; see `ashlar exception list`");
 }
+
+const struct controller logins_controller = {
+	.report = svc_access_health,
+};

@@ -94,6 +94,9 @@ BYPASSES = [
     ("op_get", re.compile(r"sds/(?!core/op/(op\.h|op_pool\.c|runner\.c)$)"), "runner_start"),
 ]
 
+# (name, the only product files that may use it)
+OWNED_NAMES = [("FACT_CURRENT", ("sds/core/base/verdict.", "sds/core/pg/current."))]
+
 LICENCE = [("sdc-kmod/", "GPL-2.0-only"), ("proto/wire/", "GPL-2.0-only OR MIT"),
            ("proto/uapi/", "GPL-2.0-only OR MIT"), ("common/shared/", "GPL-2.0-only OR MIT"),
            ("", "MIT")]
@@ -296,6 +299,7 @@ class Tidy:
         self.check_calls(path, code)
         self.check_functions(path, code)
         self.check_levels(path, code)
+        self.check_owned_names(path, code)
         if path.endswith(".h") and not re.search(r"^#ifndef ASHLAR_\w+_H$", code, re.M):
             self.say(path, 1, "no include guard ASHLAR_..._H")
 
@@ -338,6 +342,11 @@ class Tidy:
                 self.say(path, line, f"{name}() in a pure room: use common/port")
             elif name in bypasses:
                 self.say(path, line, f"{name}() bypasses the rule's owner: use {bypasses[name]}()")
+
+    def check_owned_names(self, path, code):
+        for name, owners in OWNED_NAMES:
+            if not path.startswith(("tests/", *owners)) and (match := re.search(rf"\b{name}\b", code)):
+                self.say(path, line_of(code, match.start()), f"{name} is derived only in {owners[-1]}c")
 
     @functools.cached_property
     def level_features(self):

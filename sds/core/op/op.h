@@ -127,7 +127,8 @@ struct sds_op_read {
 	uint64_t asked_ns; /* when the current replica was first asked */
 	uint64_t witness, witness_incarnation; /* its device, if it is not in sync; else 0 */
 	bool stale;			       /* it is no witness either */
-	uint32_t stale_crc; /* that its block must have; 0: any verified one will do */
+	uint16_t stale_fact; /* without @stale_crc: as derived when it was asked */
+	uint32_t stale_crc;  /* that its block must have; 0: any verified one will do */
 	uint64_t dissent;  /* COPY_HAS_CHECKSUM and that of a witness's differing block; 0 = none */
 	uint64_t evidence; /* for the reply to a failed READ_COPY: see COPY_MARKED_BAD */
 	int status;

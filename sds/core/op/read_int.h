@@ -3,6 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_OP_READ_INT_H
 #define ASHLAR_SDS_CORE_OP_READ_INT_H
 
+#include "sds/core/base/verdict.h"
 #include "sds/core/op/op.h"
 
 /* Whether the last store read returned unverified blocks that another replica can confirm. */
@@ -11,8 +12,8 @@ bool read_can_repair(const struct sds_op *op);
 /* Whether a stale replica on an open device of another SDS is not among the first @refusals. */
 bool read_has_unasked_stale(const struct sds_op *op, unsigned refusals);
 
-/* Whether the version of block @i on op->read.witness is as correct as the local one. */
-bool read_is_undecided(const struct sds_op *op, unsigned i);
+/* FACT_CURRENT or 0, for block @i on op->read.witness. */
+unsigned read_witness_fact(const struct sds_op *op, const struct block_case *c, unsigned i);
 /* These concern op->copy, the read's READ_COPY. */
 void read_prepare_copy(struct sds_preq *preq);
 bool read_reply_is_intact(const struct sds_op *op, const struct ash_msg *m);

@@ -14,6 +14,7 @@
 #include "sds/core/base/verdict.h"
 #include "sds/core/op/read_int.h"
 #include "sds/core/op/read_layers.h"
+#include "sds/core/pg/current.h"
 #include "sds/core/store/checksum.h"
 #include "sds/core/store/evidence.h"
 
@@ -75,13 +76,6 @@ static struct sds_block_run block_at(const struct sds_op *op, unsigned i)
 	return (struct sds_block_run){op_layer(op), op->chunk, op->read.first + i, 1};
 }
 
-bool read_is_undecided(const struct sds_op *op, unsigned i)
-{
-	return pg_has_witnesses(op->pg) && !witness_may_lack_writes(op->pg, op->read.witness) &&
-	       !witness_noted(op->pg, WITNESS_BLOCK_CHANGED, block_at(op, i)) &&
-	       !witness_noted(op->pg, WITNESS_BLOCK_SERVED, block_at(op, i));
-}
-
 static enum block_condition own_condition(const struct sds_op *op, unsigned i)
 {
 	if (op->state[i] == ASH_BLK_BAD)
@@ -108,34 +102,25 @@ static enum block_source source_asked(const struct sds_op *op)
 	return op->read.witness ? SOURCE_WITNESS : SOURCE_IN_SYNC;
 }
 
-/* It has every acknowledged write and all that clients have read, whether or not it is a witness.
- */
-static bool is_promotable(const struct sds_pg *pg, uint64_t device)
+unsigned read_witness_fact(const struct sds_op *op, const struct block_case *c, unsigned i)
 {
-	for (unsigned i = 0; i < pg->row.replicas; i++)
-		if (pg->row.replica[i].device == device)
-			return pg->row.replica[i].returned == ASH_RETURN_PROMOTABLE &&
-			       witness_is_stale_source(pg, i);
-	return false;
+	return current_fact(op->pg, c, (struct other_replica){.witness = op->read.witness},
+			    block_at(op, i));
 }
 
 static unsigned witness_facts(const struct sds_op *op, const struct ash_msg *m, unsigned i)
 {
 	uint32_t old = sds_store_checksum_before_crash(op->dev->store, op_layer(op), op->chunk,
 						       op->read.first + i, UINT64_MAX);
-	bool current = read_is_undecided(op, i) || (other_condition(m, i) == BLOCK_VERIFIED &&
-						    is_promotable(op->pg, op->read.witness));
 
-	return (current ? FACT_CURRENT : 0) |
-	       (op->read.dissent == dissent_of(m) ? FACT_SECONDED : 0) |
+	return (op->read.dissent == dissent_of(m) ? FACT_SECONDED : 0) |
 	       (has_checksum(m, i, old) ? FACT_OLD_CHECKSUM : 0);
 }
 
-/* Without a checksum to match, a stale replica is asked only if it is current. */
 static unsigned stale_facts(const struct sds_op *op, const struct ash_msg *m)
 {
 	if (!op->read.stale_crc)
-		return FACT_CURRENT;
+		return op->read.stale_fact;
 	return has_checksum(m, 0, op->read.stale_crc) ? FACT_OLD_CHECKSUM : 0;
 }
 
@@ -155,7 +140,7 @@ static struct block_verdict judge_reply(const struct sds_op *op, const struct as
 	if (c.own == BLOCK_CORRUPT && has_checksum(m, i, op->read.crc[i]))
 		c.facts |= FACT_CHECKSUM;
 	if (c.source == SOURCE_WITNESS)
-		c.facts |= witness_facts(op, m, i);
+		c.facts |= read_witness_fact(op, &c, i) | witness_facts(op, m, i);
 	else if (c.source == SOURCE_STALE && !op->read.status)
 		c.facts |= stale_facts(op, m);
 	return block_decide(c);
@@ -188,22 +173,27 @@ static enum block_action judge_range(const struct sds_op *op, const struct ash_m
 	return VERDICT_TAKE;
 }
 
-/* Whether the best reply that this stale replica can give would repair one of the blocks. */
+/* The best reply that this stale replica can give for block @i. */
+static struct block_case best_stale_case(const struct sds_op *op, unsigned replica, unsigned i)
+{
+	struct block_case c = {FOR_READ_REPAIR, own_condition(op, i), BLOCK_VERIFIED, SOURCE_STALE,
+			       0};
+
+	if (op->read.status)
+		c.facts = FACT_CHECKSUM;
+	else if (witness_checksum_for_stale(op->pg, replica, block_at(op, i)))
+		c.facts = FACT_OLD_CHECKSUM;
+	else
+		c.facts = current_fact(op->pg, &c, (struct other_replica){.index = replica},
+				       block_at(op, i));
+	return c;
+}
+
 static bool stale_can_win(const struct sds_op *op, unsigned replica)
 {
-	for (unsigned i = 0; op->read.status != -ENODATA && i < op->read.blocks; i++) {
-		struct block_case c = {FOR_READ_REPAIR, own_condition(op, i), BLOCK_VERIFIED,
-				       SOURCE_STALE, 0};
-
-		if (op->read.status)
-			c.facts = FACT_CHECKSUM;
-		else if (witness_checksum_for_stale(op->pg, replica, block_at(op, i)))
-			c.facts = FACT_OLD_CHECKSUM;
-		else if (witness_stale_is_current(op->pg, replica, block_at(op, i)))
-			c.facts = FACT_CURRENT;
-		if (block_decide(c).action == VERDICT_TAKE)
+	for (unsigned i = 0; op->read.status != -ENODATA && i < op->read.blocks; i++)
+		if (block_decide(best_stale_case(op, replica, i)).action == VERDICT_TAKE)
 			return true;
-	}
 	return false;
 }
 
@@ -411,7 +401,7 @@ static enum rank rank_of(struct sds_pg *pg, unsigned i)
 {
 	if (pg->row.replica[i].state == ASH_REPLICA_IN_SYNC)
 		return RANK_IN_SYNC;
-	if (is_promotable(pg, pg->row.replica[i].device))
+	if (witness_is_promotable(pg, pg->row.replica[i].device))
 		return RANK_PROMOTABLE;
 	return witness_to_ask(pg, i) ? RANK_WITNESS : RANK_STALE;
 }
@@ -581,6 +571,7 @@ static void ask_copy(struct sds_op *op)
 		return;
 	}
 	op->read.stale_crc = witness_checksum_for_stale(pg, (unsigned)i, block_at(op, 0));
+	op->read.stale_fact = op->read.stale ? best_stale_case(op, (unsigned)i, 0).facts : 0;
 	op->read.witness = witness_device_at(pg, i);
 	op->read.witness_incarnation =
 		op->read.witness ? ash_map_device(op->s->map, op->read.witness)->incarnation : 0;

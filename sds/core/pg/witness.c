@@ -202,7 +202,8 @@ bool witness_may_know_better(const struct sds_pg *pg)
 	       (ash_map_features(pg->s->map) & ASH_GATE_SEALING);
 }
 
-static bool stale_may_replace(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)
+bool witness_stale_may_replace(const struct sds_pg *pg, unsigned replica,
+			       struct sds_block_run block)
 {
 	return pg_has_witnesses(pg) && left_last(pg, replica) && pg->dev->state == DEV_OPEN &&
 	       !was_salvaged(pg, pg->row.replica[replica].device) &&
@@ -221,21 +222,11 @@ static bool could_revert_write(const struct sds_pg *pg, unsigned replica)
 uint32_t witness_checksum_for_stale(const struct sds_pg *pg, unsigned replica,
 				    struct sds_block_run block)
 {
-	if (!stale_may_replace(pg, replica, block) || !reopened_since_outage(pg) ||
+	if (!witness_stale_may_replace(pg, replica, block) || !reopened_since_outage(pg) ||
 	    could_revert_write(pg, replica))
 		return 0;
 	return sds_store_checksum_before_crash(pg->dev->store, block.node, block.chunk, block.first,
 					       pg->witnesses.last_left_gen);
-}
-
-/* A lost cache does not matter here: a chunk that is not dirty is durable on every replica. */
-bool witness_stale_is_current(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)
-{
-	struct sds_chunk_info info;
-
-	return stale_may_replace(pg, replica, block) &&
-	       sds_store_lookup(pg->dev->store, block.node, block.chunk, &info) &&
-	       !info.unsettled && info.stamp < pg->witnesses.last_left_gen;
 }
 
 static bool has_left(const struct ash_row *row, unsigned i)
@@ -250,6 +241,15 @@ bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica)
 
 	return has_left(&pg->row, replica) && d && d->state == PB__DEVICE_STATE__DEVICE_UP &&
 	       d->sds != pg->row.replica[pg->me].sds && ASH_RULE(STALE_SOURCE);
+}
+
+bool witness_is_promotable(const struct sds_pg *pg, uint64_t device)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++)
+		if (pg->row.replica[i].device == device)
+			return pg->row.replica[i].returned == ASH_RETURN_PROMOTABLE &&
+			       witness_is_stale_source(pg, i);
+	return false;
 }
 
 /* Clients are told of lost unflushed writes only if the primary has lost its cache too. */

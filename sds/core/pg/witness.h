@@ -75,13 +75,15 @@ bool witness_may_know_better(const struct sds_pg *pg);
  */
 uint32_t witness_checksum_for_stale(const struct sds_pg *pg, unsigned replica,
 				    struct sds_block_run block);
-/* Whether the block has not changed since such a replica left, so that its version is current. */
-bool witness_stale_is_current(const struct sds_pg *pg, unsigned replica,
-			      struct sds_block_run block);
+/* Whether the replica at that index and the block meet those two conditions. */
+bool witness_stale_may_replace(const struct sds_pg *pg, unsigned replica,
+			       struct sds_block_run block);
 /* Whether such a replica is still down, and may only be slower to start than the primary was. */
 bool witness_stale_is_awaited(const struct sds_pg *pg, unsigned replica);
 /* Whether the replica at that index is not in sync, but was once, and its device is open. */
 bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica);
+/* It has every acknowledged write and all that clients have read, even if it is no witness. */
+bool witness_is_promotable(const struct sds_pg *pg, uint64_t device);
 /* Then it can only supply blocks that match the primary's checksums. */
 bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device);
 void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t asked_ns);

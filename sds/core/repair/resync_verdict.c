@@ -6,6 +6,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/hash.h"
+#include "sds/core/pg/current.h"
 #include "sds/core/store/checksum.h"
 #include "sds/core/store/regions.h"
 
@@ -37,28 +38,20 @@ bool resync_sends(const struct sds_lane *l, unsigned i)
 	return block_decide(c).action != VERDICT_KEEP;
 }
 
-/* Whether the step's single block is as it was when the target left. */
-static bool is_unchanged(const struct sds_lane *l)
-{
-	const struct sds_op *work = l->work;
-	struct sds_chunk_info info;
-
-	return sds_store_lookup(work->dev->store, work->h.node, work->chunk, &info) &&
-	       info.stamp < l->y->left_gen &&
-	       (!info.unsettled || ash_regions_have(info.clean, work->first));
-}
-
 bool resync_spares(const struct sds_lane *l, const struct ash_msg *copy)
 {
 	const struct sds_op *work = l->work;
+	const struct other_replica target = {.left_gen = l->y->left_gen,
+					     .source = work->dev->store};
 	struct block_case c = {.job = FOR_RESYNC,
 			       .own = work->crcs[0] ? BLOCK_CORRUPT : BLOCK_UNREADABLE,
 			       .other =
 				       hashed_condition(l->there[0].state,
 							copy && (copy->h.flags & ASH_F_UNVERIFIED)),
-			       .source = SOURCE_STALE,
-			       .facts = is_unchanged(l) ? FACT_CURRENT : 0};
+			       .source = SOURCE_STALE};
 
+	c.facts = current_fact(l->y->pg, &c, target,
+			       (struct sds_block_run){work->h.node, work->chunk, work->first, 1});
 	if (!copy || sds_checksum_matches(work->crcs[0], copy->crc[0], copy->data, ASH_BLOCK_BYTES))
 		c.facts |= FACT_CHECKSUM;
 	if (copy && l->local_status == -EBADMSG &&

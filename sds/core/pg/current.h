@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/* The only source of FACT_CURRENT, with which a replica that is not in sync can win a verdict. */
+#ifndef ASHLAR_SDS_CORE_PG_CURRENT_H
+#define ASHLAR_SDS_CORE_PG_CURRENT_H
+
+#include "sds/core/base/verdict.h"
+#include "sds/core/pg/witness.h"
+
+struct sds_store;
+
+/* The other replica of a struct block_case. Each job sets the member that it needs. */
+struct other_replica {
+	uint64_t witness; /* its device, for SOURCE_WITNESS */
+	unsigned index;	  /* in the row, for a read's SOURCE_STALE */
+	/* For the target of a resync, whose steps can outlive the primary role: */
+	uint64_t left_gen;
+	const struct sds_store *source;
+};
+
+/* FACT_CURRENT if it holds for the first block of @block at the primary @pg, else 0. */
+unsigned current_fact(const struct sds_pg *pg, const struct block_case *c,
+		      struct other_replica other, struct sds_block_run block);
+
+#endif

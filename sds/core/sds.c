@@ -269,6 +269,7 @@ void sds_free(struct sds *s)
 	space_free(s);
 	ash_htab_done(&s->overdrawn);
 	layer_owners_forget(s);
+	thick_volumes_done(&s->thick_volumes);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);
 	free(s->owner);

@@ -18,6 +18,7 @@
 #include "common/port/ctl.h"
 #include "common/port/port.h"
 #include "sds/core/base/range_lock.h"
+#include "sds/core/base/thick_volumes.h"
 #include "sds/core/base/types.h"
 
 #define MS 1000000ull
@@ -96,12 +97,13 @@ struct sds {
 	/* device/ */
 	const struct sds_dev_events *dev_events;
 	struct ash_list devs;
-	uint64_t space_ns;	     /* when to renew the promises to thick volumes */
-	uint64_t space_cost_ns;	     /* estimated, of the last renewal */
-	uint64_t space_version;	     /* of the map at that time */
+	uint64_t space_ns;	/* when to renew the promises to thick volumes */
+	uint64_t space_cost_ns; /* estimated, of the last renewal */
+	uint64_t space_version; /* of the map at that time */
+	struct thick_volumes thick_volumes;
 	struct ash_htab thick_heads; /* a set of layers, as of that version */
 	Pb__HeartbeatReply *shares;  /* only those; NULL until the MDM has answered a heartbeat */
-	bool barrier_due;	     /* a device has yet to confirm a new barrier */
+	bool barrier_due;	     /* the MDM waits for a report that needs a new list of nodes */
 	bool devs_due;		     /* look at devices */
 
 	/* pg/ */

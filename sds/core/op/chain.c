@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "common/base/gate.h"
 #include "sds/core/op/op.h"
 
@@ -34,18 +35,37 @@ static const struct ash_map_layer *op_top(const struct sds_op *op)
 	return volume_top(op->s, ash_map_volume_by_node(op->s->map, op->h.node));
 }
 
-bool chain_is_thick(const struct sds *s, const struct ash_map_layer *layer)
+static bool reads_through(const struct sds *s, const struct ash_map_volume *vol,
+			  const struct ash_map_layer *layer)
+{
+	for (const struct ash_map_layer *l = volume_top(s, vol); l; l = l->parent)
+		if (l == layer)
+			return true;
+	return false;
+}
+
+/* The definition, for the assertion. */
+static bool has_thick_reader(const struct sds *s, const struct ash_map_layer *layer)
 {
 	const struct ash_map_volume *vol = NULL;
 
-	while (layer->thick && (vol = ash_map_next_volume(s->map, vol ? vol->id : 0))) {
-		if (vol->thin || vol->vtree != layer->vtree)
-			continue;
-		for (const struct ash_map_layer *l = volume_top(s, vol); l; l = l->parent)
-			if (l == layer)
-				return true;
-	}
+	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0)))
+		if (!vol->thin && reads_through(s, vol, layer))
+			return true;
 	return false;
+}
+
+bool chain_is_thick(const struct sds *s, const struct ash_map_layer *layer)
+{
+	const struct thick_volume *t;
+
+	if (!layer->thick)
+		return false;
+	t = thick_volumes_of(&s->thick_volumes, layer->vtree);
+	while (t && !reads_through(s, ash_map_volume(s->map, t->id), layer))
+		t = t->next;
+	ASH_ASSERT_SLOW((t != NULL) == has_thick_reader(s, layer));
+	return t;
 }
 
 uint8_t chain_marks_kind(const struct sds *s)

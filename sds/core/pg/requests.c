@@ -74,10 +74,17 @@ void mdm_unwant(struct sds_pg *pg)
 	ash_list_remove(&pg->want_link);
 }
 
+static void follow_volume(struct sds *s, int kind, uint64_t id)
+{
+	if (kind == PB__KIND__KIND_VOLUME)
+		thick_volumes_follow(&s->thick_volumes, s->map, id);
+}
+
 static void on_object(void *arg, int kind, uint64_t id)
 {
 	if (kind == PB__KIND__KIND_POOL)
 		pg_follow_pools(arg);
+	follow_volume(arg, kind, id);
 	((struct sds *)arg)->owners_changed |=
 		kind == PB__KIND__KIND_DEVICE || kind == PB__KIND__KIND_SDS;
 	((struct sds *)arg)->layers_changed |= kind == PB__KIND__KIND_LAYER;
@@ -87,6 +94,7 @@ static void on_removed(void *arg, int kind, uint64_t id)
 {
 	if (kind == PB__KIND__KIND_POOL)
 		pg_follow_pools(arg);
+	follow_volume(arg, kind, id);
 	((struct sds *)arg)->layers_changed |= kind == PB__KIND__KIND_LAYER;
 }
 

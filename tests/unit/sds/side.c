@@ -133,6 +133,7 @@ void side_free(struct side *x)
 	sds_locks_done(&x->s.locks);
 	ash_iostat_done(&x->s.iostat.deltas);
 	layer_owners_forget(&x->s);
+	thick_volumes_done(&x->s.thick_volumes);
 	ash_htab_done(&x->s.pool_by_id);
 	ash_map_free(x->s.map);
 	free(x->s.preq);

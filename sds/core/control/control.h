@@ -35,6 +35,7 @@ struct sds_control {
 	bool pending_due;  /* look at fences and tombstones */
 	bool merges_wait;  /* the MDM wants reports only of the runs in @merges_wanted */
 	struct ash_htab merges_wanted;
+	struct ash_htab listed_empty; /* merging layers that were empty at the last list of nodes */
 	struct sds_fault fault;
 };
 
@@ -49,8 +50,8 @@ void mdm_tick(struct sds *s, uint64_t now);
 /* mdm_snapshots.c */
 void snapshots_map_changed(struct sds *s);
 void snapshots_label(struct sds *s); /* also for devices opened since */
-/* Adds the cut and merge reports to a heartbeat; frees them. */
-void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb);
+/* Adds the cut and merge reports to a heartbeat; frees them. @lists: it has the lists of nodes. */
+void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb, bool lists);
 void snapshots_report_end(Pb__Heartbeat *hb);
 void snapshots_heartbeat_reply(struct sds *s, const Pb__HeartbeatReply *reply);
 void snapshots_destroy(struct sds *s);

@@ -318,7 +318,7 @@ static bool use_has_changed(const struct sds *s)
 	return false;
 }
 
-/* A command waits for the confirmation, which comes with the list of nodes. */
+/* A command or a merge waits for a confirmation, which comes with the list of nodes. */
 static bool barrier_is_due(const struct sds *s, uint64_t now)
 {
 	return s->barrier_due && now >= s->control->listed_ns + s->control->list_cost_ns;
@@ -683,7 +683,7 @@ static void beat(struct sds *s, uint64_t now)
 	hb.sds = s->self;
 	hb.data_auth = auth_report(s);
 	hb.io = sds_iostat_report_begin(s, now);
-	snapshots_report_begin(s, &hb);
+	snapshots_report_begin(s, &hb, slow);
 	s->control->worst_turn_ms = 0;
 	req.r_case = PB__REQUEST__R_HEARTBEAT;
 	req.heartbeat = &hb;

@@ -80,6 +80,7 @@ void snapshots_heartbeat_reply(struct sds *s, const Pb__HeartbeatReply *reply)
 void snapshots_destroy(struct sds *s)
 {
 	ash_htab_done(&s->control->merges_wanted);
+	ash_htab_done(&s->control->listed_empty);
 }
 
 /*
@@ -98,7 +99,23 @@ static uint64_t pool_as_of(const struct sds *s, struct ash_htab *known, uint64_t
 	return answer > 1 ? ash_map_version(s->map) : 0;
 }
 
-static void report_merges(const struct sds *s, const struct ash_htab *busy, Pb__Heartbeat *hb)
+/*
+ * The MDM drops an empty layer from the map, and with it whatever its lists of nodes still count
+ * there. So a layer is reported as empty only once a list has shown where its data has gone.
+ */
+static bool is_listed_empty(struct sds *s, bool lists, const struct ash_map_layer *empty)
+{
+	struct ash_htab *listed = &s->control->listed_empty;
+
+	if (lists && ash_htab_put(listed, empty->id, s))
+		abort();
+	if (ash_htab_get(listed, empty->id))
+		return true;
+	s->barrier_due = true;
+	return false;
+}
+
+static void report_merges(struct sds *s, const struct ash_htab *busy, bool lists, Pb__Heartbeat *hb)
 {
 	const struct sds_merges *m = &s->repair->merges;
 	struct ash_htab pools = {0};
@@ -115,7 +132,7 @@ static void report_merges(const struct sds *s, const struct ash_htab *busy, Pb__
 		r = ash_xcalloc(1, sizeof(*r));
 		pb__merge_report__init(r);
 		r->layer = m->run[i];
-		if (newest && merge_is_done(s, busy, newest))
+		if (newest && merge_is_done(s, busy, newest) && is_listed_empty(s, lists, newest))
 			r->done_as_of = pool_as_of(s, &pools, newest->pool);
 		hb->merges[hb->n_merges++] = r;
 	}
@@ -139,21 +156,21 @@ static Pb__DrainReport *drain_report(const struct sds *s, Pb__Heartbeat *hb, uin
 	return r;
 }
 
-static void report_drain(const struct sds *s, const struct ash_htab *busy, Pb__Heartbeat *hb,
+static void report_drain(struct sds *s, const struct ash_htab *busy, bool lists, Pb__Heartbeat *hb,
 			 const struct ash_map_layer *newest)
 {
 	Pb__DrainReport *r = NULL;
 
 	for (const struct ash_map_layer *l = newest->parent; l && l->merge_into; l = l->parent) {
 		r = r ? r : drain_report(s, hb, newest->pool);
-		if (merge_layer_is_empty(s, busy, l))
+		if (merge_layer_is_empty(s, busy, l) && is_listed_empty(s, lists, l))
 			continue;
 		r->occupied = ash_xrealloc(r->occupied, (r->n_occupied + 1) * sizeof(uint64_t));
 		r->occupied[r->n_occupied++] = l->id;
 	}
 }
 
-static void report_drains(const struct sds *s, const struct ash_htab *busy, Pb__Heartbeat *hb)
+static void report_drains(struct sds *s, const struct ash_htab *busy, bool lists, Pb__Heartbeat *hb)
 {
 	const struct sds_merges *m = &s->repair->merges;
 
@@ -161,17 +178,19 @@ static void report_drains(const struct sds *s, const struct ash_htab *busy, Pb__
 	if (!(ash_map_features(s->map) & ASH_GATE_LAYER_RECLAIM) || s->layers_changed)
 		return;
 	for (size_t i = 0; i < m->runs; i++)
-		report_drain(s, busy, hb, ash_map_layer(s->map, m->run[i]));
+		report_drain(s, busy, lists, hb, ash_map_layer(s->map, m->run[i]));
 }
 
-void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb)
+void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb, bool lists)
 {
 	struct ash_htab busy = s->repair->merges.runs ? op_busy_nodes(s) : (struct ash_htab){0};
 
 	s->report_due = false;
+	if (lists)
+		ash_htab_done(&s->control->listed_empty);
 	report_cuts(s, hb);
-	report_merges(s, &busy, hb);
-	report_drains(s, &busy, hb);
+	report_merges(s, &busy, lists, hb);
+	report_drains(s, &busy, lists, hb);
 	ash_htab_done(&busy);
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The leader's merges and expiry: what waits costs nothing, and is not forgotten. */
+#include "common/map/replication/replication.h"
 #include "desk.h"
 #include "mdm/core/control/ledger/node_use.h"
 #include "mdm/core/control/snapshots/snapshots.h"
@@ -238,54 +239,52 @@ static void a_deadline_passes_without_any_command(void **state)
 	desk_close(&d);
 }
 
-static void list_extents(struct desk *d, uint64_t node, uint64_t extents)
+/* Each device lists @upper extents for the head, and @lower for its parent. */
+static void list_extents(struct desk *d, const Pb__Layer *head, uint64_t upper, uint64_t lower)
 {
-	Pb__NodeUse use = PB__NODE_USE__INIT, *list = &use;
+	Pb__NodeUse use[2] = {PB__NODE_USE__INIT, PB__NODE_USE__INIT}, *list[2] = {use, use + 1};
 	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT;
 
-	use.node = node;
-	use.extents = extents;
-	stats.nodes = &list;
-	stats.n_nodes = 1;
+	use[0].node = head->id;
+	use[0].extents = upper;
+	use[1].node = head->parent;
+	use[1].extents = lower;
+	stats.nodes = list;
+	stats.n_nodes = 2;
 	for (unsigned i = 0; i < SERVERS; i++)
 		node_use_take(d->svc, svc_dev(d->svc, d->c.dev[i]), &stats);
 }
 
 static uint64_t allocated(struct desk *d, uint64_t volume)
 {
-	struct ash_htab by_node = {0};
-	uint64_t bytes = 0;
+	struct desk_client *cli = desk_client(d, "cli", 99, 99);
+	uint64_t bytes;
 
-	assert_int_equal(
-		ash_htab_put(&by_node, mdm_volume_layer(mdm_volume(d->c.st, volume)), &bytes), 0);
-	room_allocated(d->svc, 0, &by_node);
-	ash_htab_done(&by_node);
+	desk_ask_status(cli);
+	bytes = ASH_PB_FIND(cli->reply->query, volumes, volume, volume)->allocated;
+	desk_hang_up(cli);
 	return bytes;
 }
 
-/* The head has all data, and merges twice before the SDSs list their nodes again. */
-static void merged_data_counts_until_the_next_lists(void **state)
+static void a_volume_keeps_its_size_while_its_head_merges(void **state)
 {
-	uint64_t snapshots[2], volume, head;
+	const Pb__Volume *vol;
+	uint64_t snapshot;
+	Pb__Volume large;
 	struct desk d;
 
 	open_desk(&d);
-	snapshots[1] = add_snapshot(&d, 0);
-	volume = mdm_volume(d.c.st, snapshots[1])->parent;
-	snapshots[0] = take_snapshot(&d, volume, 0);
-	head = mdm_volume(d.c.st, volume)->layer;
-	list_extents(&d, head, 2);
-	assert_int_equal(allocated(&d, volume), 3 << 20);
-	for (unsigned i = 0; i < 2; i++) {
-		delete_snapshot(&d, snapshots[i]);
-		pass(&d, 1000, 0);
-		assert_null(mdm_layer(d.c.st, head));
-		assert_int_equal(allocated(&d, volume), 3 << 20);
-		head = mdm_volume(d.c.st, volume)->layer;
+	snapshot = add_snapshot(&d, 0);
+	vol = mdm_volume(d.c.st, mdm_volume(d.c.st, snapshot)->parent);
+	delete_snapshot(&d, snapshot);
+	large = *vol;
+	large.size = 64 << 20;
+	for (uint64_t moved = 0; moved <= 4; moved++) {
+		list_extents(&d, mdm_layer(d.c.st, vol->layer), 4 - moved, moved);
+		assert_int_equal(allocated(&d, vol->id), 6 << 20);
+		assert_int_equal(node_use_head_bytes(d.svc, &large, 0), 6 << 20);
+		assert_int_equal(node_use_head_bytes(d.svc, vol, 0), vol->size);
 	}
-	list_extents(&d, mdm_volume_layer(mdm_volume(d.c.st, volume)), 2);
-	pass(&d, 200, 0);
-	assert_int_equal(allocated(&d, volume), 3 << 20);
 	desk_close(&d);
 }
 
@@ -298,7 +297,7 @@ int main(void)
 		cmocka_unit_test(an_unfinished_run_costs_one_report_per_tick),
 		cmocka_unit_test(a_map_change_examines_no_settled_layer),
 		cmocka_unit_test(a_deadline_passes_without_any_command),
-		cmocka_unit_test(merged_data_counts_until_the_next_lists),
+		cmocka_unit_test(a_volume_keeps_its_size_while_its_head_merges),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

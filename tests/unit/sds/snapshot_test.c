@@ -404,13 +404,12 @@ static void add_empty_run(struct side *x, uint64_t id)
 	apply(x, &pb);
 }
 
-static void expect_report(struct side *x, size_t runs, uint64_t done_as_of)
+static void expect_report(struct side *x, bool lists, size_t runs, uint64_t done_as_of)
 {
 	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
 
 	pg_passes = 0;
-	snapshots_report_begin(&x->s, &hb);
-	assert_int_equal(pg_passes, 1);
+	snapshots_report_begin(&x->s, &hb, lists);
 	assert_int_equal(hb.n_merges, runs);
 	for (size_t i = 0; i < runs; i++)
 		assert_int_equal(hb.merges[i]->done_as_of, done_as_of);
@@ -425,10 +424,28 @@ static void a_heartbeat_checks_the_pgs_once_for_all_runs(void **state)
 	for (uint64_t run = 0; run < 20; run++)
 		add_empty_run(x, 1000 + 2 * run);
 	wait_for_label(x);
-	expect_report(x, 20, ash_map_version(x->s.map));
+	expect_report(x, true, 20, ash_map_version(x->s.map));
+	assert_int_equal(pg_passes, 1);
 	has_failed_device = true;
-	expect_report(x, 20, 0);
+	expect_report(x, true, 20, 0);
+	assert_int_equal(pg_passes, 1);
 	has_failed_device = false;
+	stop(x);
+}
+
+static void a_merge_is_done_only_with_a_list_of_its_result(void **state)
+{
+	struct wire wire;
+	struct side *x = start(&wire);
+
+	add_empty_run(x, 1000);
+	wait_for_label(x);
+	expect_report(x, false, 1, 0);
+	assert_true(x->s.barrier_due);
+	x->s.barrier_due = false;
+	expect_report(x, true, 1, ash_map_version(x->s.map));
+	expect_report(x, false, 1, ash_map_version(x->s.map));
+	assert_false(x->s.barrier_due);
 	stop(x);
 }
 
@@ -445,6 +462,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(cut_waits_for_a_write_from_before_the_switch),
 		cmocka_unit_test(diff_needs_a_mapping_of_the_base),
 		cmocka_unit_test(a_heartbeat_checks_the_pgs_once_for_all_runs),
+		cmocka_unit_test(a_merge_is_done_only_with_a_list_of_its_result),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

@@ -18,13 +18,6 @@ static bool is_thick_in(const struct mdm_state *st, const Pb__Volume *vol, const
 	return vol && !vol->thin && mdm_volume_counts_in(st, vol, pool->id);
 }
 
-static uint64_t head_bytes(struct mdm_service *svc, const Pb__Volume *vol)
-{
-	uint64_t bytes = node_use_bytes(svc, mdm_volume_layer(vol), 0);
-
-	return mdm_volume_frozen(svc->st, vol) ? 0 : MIN(bytes, vol->size);
-}
-
 static struct ledger_claim of_growth(const struct mdm_state *st, const Pb__Volume *vol,
 				     uint64_t size, const Pb__Pool *pool)
 {
@@ -44,7 +37,7 @@ static struct ledger_claim of_snapshot(struct mdm_service *svc, const Pb__CmdSna
 
 		if (!is_thick_in(svc->st, vol, pool) || mdm_volume_frozen(svc->st, vol))
 			continue;
-		claim.bytes += head_bytes(svc, vol);
+		claim.bytes += node_use_head_bytes(svc, vol, 0);
 		claim.volume = vol->name;
 	}
 	return claim;
@@ -61,12 +54,13 @@ static struct ledger_claim of_revert(struct mdm_service *svc, const Pb__CmdRever
 	if (!vol || !source)
 		return nothing;
 	if (is_thick_in(svc->st, source, pool) && !mdm_volume_frozen(svc->st, source))
-		return (struct ledger_claim){source->name, head_bytes(svc, source)};
+		return (struct ledger_claim){source->name, node_use_head_bytes(svc, source, 0)};
 	growth = source->size - MIN(vol->size, source->size);
 	retains = mdm_pool(svc->st, vol->pool)->undelete_s && !mdm_volume_frozen(svc->st, vol);
 	if (!is_thick_in(svc->st, vol, pool) || (!growth && !retains))
 		return nothing;
-	return (struct ledger_claim){vol->name, growth + (retains ? head_bytes(svc, vol) : 0)};
+	return (struct ledger_claim){vol->name,
+				     growth + (retains ? node_use_head_bytes(svc, vol, 0) : 0)};
 }
 
 static struct ledger_claim of_undelete(struct mdm_service *svc, const Pb__CmdUndelete *c,
@@ -77,7 +71,7 @@ static struct ledger_claim of_undelete(struct mdm_service *svc, const Pb__CmdUnd
 
 	if (c->purge || !is_thick_in(svc->st, vol, pool))
 		return nothing;
-	bytes = vol->size - head_bytes(svc, vol);
+	bytes = vol->size - node_use_head_bytes(svc, vol, 0);
 	return bytes ? (struct ledger_claim){vol->name, bytes} : nothing;
 }
 

@@ -13,7 +13,6 @@
 
 struct svc_node_use {
 	struct ash_htab moving; /* the id of each node's migration table */
-	struct ash_htab merged; /* the id of the layer that has each node's data */
 };
 
 CONTROLLER_STATE(node_use, svc_node_use)
@@ -179,41 +178,17 @@ uint64_t node_use_bytes(struct mdm_service *svc, uint64_t node, uint64_t pool)
 	return (uint64_t)(2 * bytes + 1) / 2;
 }
 
-void node_use_note_merged(struct mdm_service *svc, const Pb__Layer *layer)
+uint64_t node_use_head_bytes(struct mdm_service *svc, const Pb__Volume *vol, uint64_t pool)
 {
-	if (ash_htab_put(&node_use_of(svc)->merged, layer->id,
-			 (void *)(uintptr_t)layer->merge_into))
-		abort();
-}
+	const Pb__Layer *head = mdm_layer(svc->st, vol->layer);
+	uint64_t bytes;
 
-static bool is_listed(struct mdm_service *svc, uint64_t node)
-{
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, p)
-		if (count_at(&svc_pool(svc, p->id)->extents, node))
-			return true;
-	return false;
-}
-
-/* The layer that a merge has filled may have been merged in its turn. */
-static uint64_t heir_of(const struct mdm_service *svc, uint64_t node)
-{
-	while (!mdm_layer(svc->st, node) && count_at(&node_use_of(svc)->merged, node))
-		node = count_at(&node_use_of(svc)->merged, node);
-	return node;
-}
-
-void node_use_forget_merged(struct mdm_service *svc)
-{
-	struct ash_htab kept = {0};
-	uint64_t node;
-	void *into;
-
-	for (size_t at = 0; (into = ash_htab_next(&node_use_of(svc)->merged, &at, &node));)
-		if ((mdm_layer(svc->st, node) || is_listed(svc, node)) &&
-		    ash_htab_put(&kept, node, (void *)(uintptr_t)heir_of(svc, (uintptr_t)into)))
-			abort();
-	ash_htab_done(&node_use_of(svc)->merged);
-	node_use_of(svc)->merged = kept;
+	if (mdm_volume_frozen(svc->st, vol))
+		return 0;
+	bytes = node_use_bytes(svc, mdm_volume_layer(vol), pool);
+	for (const Pb__Layer *l = head; l && l->merge_into; l = mdm_layer(svc->st, l->parent))
+		bytes += node_use_bytes(svc, l->parent, pool);
+	return MIN(bytes, vol->size);
 }
 
 void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node)
@@ -222,22 +197,11 @@ void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_hta
 
 	for (size_t at = 0; (bytes = ash_htab_next(by_node, &at, &node));)
 		*bytes += node_use_bytes(svc, node, pool);
-	/* How far the two overlap is unknown until the next lists, so the larger one counts. */
-	for (size_t at = 0; ash_htab_next(&node_use_of(svc)->merged, &at, &node);) {
-		uint64_t heir = heir_of(svc, node), merged;
-
-		bytes = heir != node ? ash_htab_get(by_node, heir) : NULL;
-		if (!bytes)
-			continue;
-		merged = node_use_bytes(svc, node, pool);
-		*bytes += merged - MIN(merged, node_use_bytes(svc, heir, pool));
-	}
 }
 
 static void node_use_release(struct mdm_service *svc)
 {
 	ash_htab_done(&node_use_of(svc)->moving);
-	ash_htab_done(&node_use_of(svc)->merged);
 }
 
 const struct controller node_use_controller = {

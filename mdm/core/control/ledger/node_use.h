@@ -14,14 +14,12 @@ void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 /* After groups_count(): the sums include exactly the devices that count. */
 void node_use_recount(struct mdm_service *svc);
 /*
- * @layer is about to leave the map, because its data is in layer->merge_into. The SDSs' lists may
- * name it for another minute, and room_allocated() counts it for the other layer until then.
+ * An estimate of one replica of the node. @pool: only its part on those devices; 0 = all.
+ * A merge loses nothing here: the SDSs list its result before they report it as done.
  */
-void node_use_note_merged(struct mdm_service *svc, const Pb__Layer *layer);
-/* Drops the notes of the merged layers that no list names any more. */
-void node_use_forget_merged(struct mdm_service *svc);
-/* An estimate of one replica of the node. @pool: only its part on those devices; 0 = all. */
 uint64_t node_use_bytes(struct mdm_service *svc, uint64_t node, uint64_t pool);
+/* The same for what @vol overwrites in place: its head, with the layers that it is merging with. */
+uint64_t node_use_head_bytes(struct mdm_service *svc, const Pb__Volume *vol, uint64_t pool);
 /* The extents that migration @table, or with 0 any table, has on the devices of @pool. */
 uint64_t node_use_moving(struct mdm_service *svc, uint64_t pool, uint64_t table);
 /* The replicas with data that an average PG has on the devices that count. */

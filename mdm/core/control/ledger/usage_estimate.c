@@ -60,9 +60,7 @@ struct ash_usage usage_estimate_pool(struct mdm_service *svc, const Pb__Pool *po
 
 static uint64_t head_bytes(struct mdm_service *svc, const Pb__Volume *vol, uint64_t pool)
 {
-	if (vol->thin || mdm_volume_frozen(svc->st, vol))
-		return 0;
-	return MIN(vol->size, node_use_bytes(svc, mdm_volume_layer(vol), pool));
+	return vol->thin ? 0 : node_use_head_bytes(svc, vol, pool);
 }
 
 static void divide(struct ash_usage *u, uint64_t bytes, uint64_t heads)

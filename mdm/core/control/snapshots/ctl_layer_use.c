@@ -105,12 +105,15 @@ static void collect(struct tally *t)
 		room_allocated(t->svc, 0, &t->by_layer);
 }
 
-/* How far the layers of a run overlap is unknown: all but the largest count as reclaimable. */
+/*
+ * How far the layers of a run overlap is unknown. For the pool, all but the largest count as
+ * reclaimable. A volume counts them all until the merge has freed the overlap.
+ */
 static void count_layer(struct tally *t, struct use *u)
 {
 	Pb__CapacityUse *cap = pool_capacity(t, u->layer->pool);
 	struct seal_counts sealed = {0};
-	uint64_t kept = u->bytes;
+	uint64_t taken = u->bytes, kept = u->bytes;
 
 	seal_counts_add_node(t->svc, &sealed, u->layer->id);
 	if (u->parent) {
@@ -125,10 +128,10 @@ static void count_layer(struct tally *t, struct use *u)
 		u->bytes = u->parent->bytes + kept;
 	}
 	if (u->readers > 1) {
-		u->shared += kept + sealed.sealed_bytes;
+		u->shared += taken + sealed.sealed_bytes;
 		cap->shared += kept;
 	} else if (u->readers) {
-		u->exclusive += kept + sealed.sealed_bytes;
+		u->exclusive += taken + sealed.sealed_bytes;
 	} else {
 		cap->reclaimable += kept;
 	}

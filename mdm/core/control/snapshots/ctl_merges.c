@@ -6,7 +6,6 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/switches.h"
-#include "mdm/core/control/ledger/node_use.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
@@ -214,9 +213,6 @@ static void retire_merged(struct mdm_service *svc, struct svc_merges *m)
 		c.as_of = merged_as_of(svc, m, run);
 		if (!c.as_of)
 			continue;
-		for (const Pb__Layer *l = mdm_layer(svc->st, c.layer); l->merge_into;
-		     l = mdm_layer(svc->st, l->parent))
-			node_use_note_merged(svc, l);
 		snapshots_propose(svc, PB__COMMAND__C_LAYER_RETIRE, &c);
 	}
 }
@@ -264,8 +260,6 @@ static void splice_table(struct mdm_service *svc, struct svc_merges *m, uint64_t
 		if (!ash_htab_get(&occupied, id) && mdm_layer(svc->st, id)->version <= c.as_of)
 			layers[c.n_layers++] = id;
 	}
-	for (size_t i = 0; i < c.n_layers; i++)
-		node_use_note_merged(svc, mdm_layer(svc->st, layers[i]));
 	if (c.n_layers)
 		snapshots_propose(svc, PB__COMMAND__C_LAYER_SPLICE, &c);
 	ash_htab_done(&occupied);
@@ -276,7 +270,6 @@ void merges_tick(struct mdm_service *svc)
 	struct svc_merges *m = &snapshots_of(svc)->merges;
 
 	follow_map(svc->st, m);
-	node_use_forget_merged(svc);
 	retire_merged(svc, m);
 	if (!m->tables.count || !mdm_gate_enabled(svc->st, ASH_GATE_LAYER_RECLAIM))
 		return;

@@ -70,7 +70,7 @@ CASES = [
     ("sds/core/repair/a.c", MIT_C + "void y(void)\n{\n\top_get(s);\n}\n", "use runner_start"),
     ("cli/a.c", MIT_C + "int x = s->features & ASH_GATE_NEW;\n", "not a mask"),
     ("cli/a.c", MIT_C + "int x = ASH_GATE_NEW | ASH_GATE_OLD;\n", "not a mask"),
-    ("sds/core/op/a.c", MIT_C + "int x = FACT_CURRENT;\n", "derived only in"),
+    ("cli/a.c", MIT_C + "int x = FACT_CURRENT;\n", "derived only in"),
     # licences
     ("cli/a.c", "int x;\n", "no SPDX"),
     ("sdc-kmod/a.c", MIT_C, "must be GPL-2.0-only"),

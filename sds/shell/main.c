@@ -31,6 +31,7 @@
 #include "sds/shell/relocated.h"
 #include "sds/shell/saved_labels.h"
 #include "sds/shell/saved_map.h"
+#include "sds/shell/turnstiles.h"
 #include "sds/shell/workers.h"
 
 #define STOP_S 10.0 /* then a stop continues only while a device makes progress */
@@ -243,6 +244,7 @@ static int run(struct shell *sh)
 	struct ash_error err;
 
 	ash_daemon_choose_asserts();
+	sds_turnstiles_open();
 	ash_memory_secure(ASH_OOM_SDS);
 	err = prepare(sh);
 	if (ash_failed(&err) || open_outside(sh, &err))

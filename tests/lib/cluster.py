@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from lib.devcluster import Cluster
 from lib.nbd_server import Nbd
 from lib.ports import claim_base
+from lib.turnstile import Turnstile, Turnstiles
 from lib.wait import wait_until
 
 SOCKET_NUMBERS = itertools.count()
@@ -34,6 +35,8 @@ class DevCluster(Cluster):
         self.logs = os.path.join(os.path.dirname(self.dir), "logs")  # short, because it holds sockets
         os.makedirs(self.logs, exist_ok=True)
         self.servers = []  # whoever has a @proc that is to end with the cluster
+        self.turnstiles = Turnstiles(pathlib.Path(self.logs, f"{os.path.basename(self.dir)}.turnstiles"))
+        self.daemon_env["ASHLAR_TURNSTILES"] = str(self.turnstiles.path)
         self.ports, base = claim_base()
         self.up("--base-port", base, *options)
         if "--pgs" in options:  # the test may rely on the count
@@ -59,6 +62,10 @@ class DevCluster(Cluster):
                 stack.callback(os.kill, pid, signal.SIGCONT)
             wait_until("every thread to stop", 20, lambda: all(map(is_stopped, pids)))
             yield
+
+    def turnstile(self, *jobs: str, pool: str | None = None) -> Turnstile:
+        """Stops these jobs on the pool's devices, or on all. Steps that have started complete."""
+        return self.turnstiles.close(jobs, self.ashlar("pool", "show", pool)["id"] if pool else 0)
 
     def leader(self):
         """Name of the leading MDM; None while there is none."""

@@ -14,6 +14,7 @@ class Cluster:
     def __init__(self, directory, binaries=BIN, script=(DEVCLUSTER,), seconds=240):
         self.dir, self.bin, self.script, self.seconds = str(directory), str(binaries), script, seconds
         self.env = dict(os.environ)
+        self.daemon_env = {}  # added to the environment of the script
 
     def up(self, *options):
         """Afterwards `env` selects the cluster. The small disks of tests get little spare."""
@@ -23,7 +24,7 @@ class Cluster:
 
     def control(self, verb, *args):
         argv = list(map(str, (*self.script, verb, "--dir", self.dir, *args)))
-        p = subprocess.run(argv, capture_output=True, text=True, timeout=self.seconds)
+        p = subprocess.run(argv, capture_output=True, text=True, timeout=self.seconds, env=os.environ | self.daemon_env)
         assert p.returncode == 0, f"{' '.join(argv)}: {p.stderr}"
         return p.stdout
 

@@ -5,7 +5,7 @@ import contextlib
 import pathlib
 import threading
 
-from lib.snapshots import MIB, attached
+from lib.snapshots import MIB
 from lib.wait import wait_until
 
 POOLS = ("pool1", "pool2")
@@ -14,11 +14,6 @@ POOLS = ("pool1", "pool2")
 def set_pace(c, *policy):
     for pool in POOLS:
         c.ashlar("pool", "set-rebalance-policy", pool, "--policy", *policy)
-
-
-def slow_down(c, bandwidth="2MiB"):
-    """Limits each device from its next application I/O on, even if the client then stalls."""
-    set_pace(c, "dynamic", "--quiet-ms", "3600000", "--bandwidth", bandwidth)
 
 
 def speed_up(c):
@@ -44,16 +39,23 @@ def migrate(c, volume, pool):
     c.ashlar("volume", "migrate", volume, "--pool", pool, "--wait", "--timeout", "80", timeout=100)
 
 
-def start_slowly(c, volume, pool):
-    """Needs I/O on the volume, or `reading`. Only I/O after an earlier `slow_down` guarantees a slow start."""
-    slow_down(c)
+def start_partly(c, volume, pool, percent=5):
+    """Returns the turnstile that has stopped the migration after `percent`."""
+    turnstile = c.turnstile("migration")
+    steps = max(4, (c.allocated(volume) or 0) // (4 * MIB))  # a 64th of what two replicas need
     c.ashlar("volume", "migrate", volume, "--pool", pool)
-    wait_until("some progress", 40, lambda: migrations(c)[0]["percent"] > 5)
+    turnstile.admit_until(f"{percent}% of the data to move", lambda: migrations(c)[0]["percent"] > percent, steps)
+    return turnstile
+
+
+def start_and_pause(c, volume, pool, percent):
+    with start_partly(c, volume, pool, percent):
+        c.ashlar("volume", "migrate", volume, "--pause")
 
 
 @contextlib.contextmanager
 def reading(disk):
-    """Keeps a migration's pace limited: `favor-app` and `dynamic` have no limit on idle devices."""
+    """Keeps a policy's limit in force: `favor-app` and `dynamic` have no limit on idle devices."""
     def read_once():
         for offset in range(0, min(disk.get_size(), 32 * MIB), MIB):
             disk.pread(4096, offset)
@@ -71,15 +73,6 @@ def reading(disk):
         finally:
             done.set()
             reader.result()
-
-
-def start_and_pause(c, volume, pool, percent):
-    """Pauses the migration of an idle volume after `percent`."""
-    slow_down(c, "5MiB")
-    with attached(c, volume, "--read-only") as disk, reading(disk):
-        c.ashlar("volume", "migrate", volume, "--pool", pool)
-        wait_until(f"{percent}% of the data to move", 90, lambda: migrations(c)[0]["percent"] > percent, pause=0.1)
-        c.ashlar("volume", "migrate", volume, "--pause")
 
 
 def wait_moved(c, volume, pool, source):

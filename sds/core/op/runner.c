@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "common/base/check.h"
+#include "sds/core/base/turnstile.h"
 #include "sds/core/op/admit.h"
 #include "sds/core/op/chunk_layers.h"
 #include "sds/core/op/op.h"
@@ -280,6 +281,36 @@ static bool pace(struct sds *s, enum sds_step_pacing pacing, const struct sds_st
 			      order->bytes);
 }
 
+static enum sds_pace_why why_of(const struct sds_step_type *type,
+				const struct sds_step_order *order)
+{
+	return type->pacing == STEP_PACED_AS_MERGE ? SDS_PACE_REBALANCE : order->why;
+}
+
+static enum sds_job job_of(struct sds *s, const struct sds_step_type *type,
+			   const struct sds_step_order *order)
+{
+	const struct sds_pg *pg;
+
+	if (type->pacing == STEP_PACED_AS_MERGE)
+		return SDS_JOB_MERGE;
+	if (order->why == SDS_PACE_REBUILD)
+		return SDS_JOB_REBUILD;
+	pg = pg_of(s, order->node, order->chunk);
+	return pg && pg->pool->id != order->dev->label.pool ? SDS_JOB_MIGRATION : SDS_JOB_REBALANCE;
+}
+
+/* After pace(), so that it counts only steps that start. */
+static bool passes_turnstile(struct sds *s, const struct sds_step_type *type,
+			     const struct sds_step_order *order)
+{
+	if (!sds_turnstile || type->pacing == STEP_UNPACED ||
+	    turnstile_admits(order->dev->label.pool, job_of(s, type, order)))
+		return true;
+	sds_pace_end(&order->dev->pace, why_of(type, order));
+	return false;
+}
+
 static int acquire(struct sds_op *op, const struct sds_step_type *type,
 		   const struct sds_step_order *order)
 {
@@ -290,7 +321,7 @@ static int acquire(struct sds_op *op, const struct sds_step_type *type,
 		if (!op->buf)
 			return -EAGAIN;
 	}
-	if (pace(op->s, type->pacing, order))
+	if (pace(op->s, type->pacing, order) && passes_turnstile(op->s, type, order))
 		return 0;
 	ash_buf_put(op->buf);
 	op->buf = NULL;
@@ -302,14 +333,14 @@ static void enlist(struct sds_op *op, const struct sds_step_type *type,
 {
 	struct sds_step_run *run = &op->run;
 
-	*run = (struct sds_step_run){
-		.type = type,
-		.handle = order->handle,
-		.reserve = order->reserve,
-		.dev = order->dev,
-		.pg = order->dev && order->node ? pg_of(op->s, order->node, order->chunk)
-						: order->pg,
-		.why = type->pacing == STEP_PACED_AS_MERGE ? SDS_PACE_REBALANCE : order->why};
+	*run = (struct sds_step_run){.type = type,
+				     .handle = order->handle,
+				     .reserve = order->reserve,
+				     .dev = order->dev,
+				     .pg = order->dev && order->node
+						   ? pg_of(op->s, order->node, order->chunk)
+						   : order->pg,
+				     .why = why_of(type, order)};
 	ash_list_push_back(&op->s->steps, &run->in_sds);
 	ash_list_init(&run->in_pg);
 	if (run->pg) {

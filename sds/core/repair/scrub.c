@@ -27,6 +27,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
+#include "sds/core/base/turnstile.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/repair/resync_verdict.h"
 
@@ -793,7 +794,7 @@ static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)
 		sc->node = 0;
 		sc->at = 0;
 	}
-	if (!sc->node && !next_chunk(s, dev))
+	if ((!sc->node && !next_chunk(s, dev)) || !turnstile_admits(pool->id, SDS_JOB_SCRUB))
 		return;
 	sc->busy = start(dev, (struct sds_block_id){sc->node, sc->chunk, sc->at}, false);
 	if (sc->busy)

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "sds/core/base/turnstile.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/seal/seal_int.h"
 
@@ -18,11 +19,15 @@
 static const struct {
 	unsigned per_device;
 	enum ash_shard_work work;
+	enum sds_job job;
 } kinds[SEAL_KINDS] = {
-	[SEAL_REPAIR] = {6, ASH_SHARD_REPAIR}, [SEAL_VERIFY] = {2, ASH_SHARD_REPAIR},
-	[SEAL_MOVE] = {3, ASH_SHARD_MOVE},     [SEAL_OVERLAY] = {4, ASH_SHARD_SEAL},
-	[SEAL_PROMOTE] = {1, ASH_SHARD_MOVE},  [SEAL_RECODE] = {2, ASH_SHARD_MOVE},
-	[SEAL_FOLD] = {1, ASH_SHARD_SEAL},
+	[SEAL_REPAIR] = {6, ASH_SHARD_REPAIR, SDS_JOB_REBUILD},
+	[SEAL_VERIFY] = {2, ASH_SHARD_REPAIR, SDS_JOB_REBUILD},
+	[SEAL_MOVE] = {3, ASH_SHARD_MOVE, SDS_JOB_REBALANCE},
+	[SEAL_OVERLAY] = {4, ASH_SHARD_SEAL, SDS_JOB_SEAL},
+	[SEAL_PROMOTE] = {1, ASH_SHARD_MOVE, SDS_JOB_SEAL},
+	[SEAL_RECODE] = {2, ASH_SHARD_MOVE, SDS_JOB_SEAL},
+	[SEAL_FOLD] = {1, ASH_SHARD_SEAL, SDS_JOB_MERGE},
 };
 
 enum outcome {
@@ -105,6 +110,11 @@ static bool begin_step(struct start *st)
 	return sds_pace_begin(&dev->pace, SDS_PACE_REBALANCE, policy, st->now, step_bytes(st));
 }
 
+static bool passes_turnstile(const struct start *st)
+{
+	return turnstile_admits(st->dev->label.pool, kinds[st->kind].job);
+}
+
 static enum outcome start_paced(struct start *st, void (*first_step)(struct seal_job *job))
 {
 	struct seal_device *sd = st->dev->seal;
@@ -113,6 +123,11 @@ static enum outcome start_paced(struct start *st, void (*first_step)(struct seal
 
 	if (!paced && !st->unpaced && (st->kind != SEAL_OVERLAY || st->now < sd->floor_ns))
 		return WAIT;
+	if (!passes_turnstile(st)) {
+		if (paced)
+			sds_pace_end(&st->dev->pace, SDS_PACE_REBALANCE);
+		return WAIT;
+	}
 	if (st->kind == SEAL_OVERLAY)
 		sd->floor_ns = st->now + ASH_CHUNK_BYTES * SEC / MIN_BYTES_PER_S;
 	job = new_job(st);
@@ -290,6 +305,8 @@ static enum outcome start_replace(const struct start *st)
 					  positions);
 		pace_shedding(st, positions);
 	}
+	if (!passes_turnstile(st))
+		return WAIT;
 	job = new_job(st);
 	if (!job)
 		return BLOCKED;

@@ -89,16 +89,12 @@ def test_a_wait_follows_its_object_through_a_rename(make_cluster):
     c = make_cluster("--mdm", "1", "--sds", "4", "--pgs", "32")
     migration.add_pool(c, "--pgs", "32")
     create(c, "v", "32MiB")
-    migration.set_pace(c, "dynamic", "--quiet-ms", "60000", "--bandwidth", "2MiB")  # limits from the first write on
     with attached(c, "v") as disk:
         disk.pwrite(b"v" * (32 << 20), 0)
-        with migration.reading(disk):
-            c.ashlar("volume", "migrate", "v", "--pool", "pool2")
-            wait_until("some progress", 40, lambda: migration.migrations(c)[0]["percent"] > 5)
-            migrate = waiting(c, "volume", "migrate", "v", "--cancel")
-            assert "cancelled" in migrate.stdout.readline()
-    c.ashlar("volume", "rename", "v", "w")
-    migration.speed_up(c)
+    with migration.start_partly(c, "v", "pool2", 25):
+        migrate = waiting(c, "volume", "migrate", "v", "--cancel")
+        assert "cancelled" in migrate.stdout.readline()
+        c.ashlar("volume", "rename", "v", "w")
     assert "back in the source pool" in migrate.stdout.read()
     migrate.communicate()
 

@@ -22,7 +22,7 @@ from lib import drills, iscsi, links, nvme_tcp, offload, sealing, vhost
 from lib.clock import DAY, restart_with_clock
 from lib.csi.driver import Controller, retried
 from lib.machines import new_disk, wait_state
-from lib.migration import POOLS, add_pool, migrations, reading, set_pace, speed_up
+from lib.migration import POOLS, add_pool, migrations
 from lib.nbd_server import Server
 from lib.nvme_tls import Psk, new_key
 from lib.replication import pair, sync, wait_group
@@ -200,15 +200,14 @@ class Stack:
         assert {volume["name"] for volume in exposed} >= set(FRONT_ENDS)
 
     def start_migrations(self):
-        """They stay paused until finish(), so that the fault meets them. Full, busy volumes move slowly."""
-        set_pace(self.c, "favor-app", "--bandwidth", "1MiB")
+        """They stay paused until finish(), so that the fault meets them."""
         for name, host in self.hosts.items():
             self.data[name][:] = self.rng.randbytes(SIZE)
             for at in range(0, SIZE, 65536):
                 host.write(at, bytes(self.data[name][at:at + 65536]))
             if self.seals:
                 sealing.seal(self.c, name)
-            with reading(types.SimpleNamespace(get_size=lambda: SIZE, pread=lambda n, at, h=host: h.read(at, n))):
+            with self.c.turnstile("migration", "rebalance"):
                 self.c.ashlar("volume", "migrate", name, "--pool", "pool1")
                 wait_until(f"{name} to migrate", 20, lambda: all(m["state"] != "queued" for m in migrations(self.c)))
                 self.c.ashlar("volume", "migrate", name, "--pause")
@@ -216,7 +215,6 @@ class Stack:
     def finish(self):
         c = self.c
         assert len(migrations(c)) == len(FRONT_ENDS)
-        speed_up(c)
         for name in FRONT_ENDS:
             c.ashlar("volume", "migrate", name, "--resume")
         wait_until("the migrations to end", 60, lambda: not migrations(c))

@@ -7,7 +7,6 @@ from lib.clock import DAY, FakeClock
 from lib.replication import restore
 from lib.site import MIB, PIECE, Site
 from lib.snapshots import wait_merged
-from lib.wait import wait_until
 
 
 def pool(s):
@@ -15,10 +14,9 @@ def pool(s):
 
 
 def make_site(make_cluster, replicas, chunks, *options):
-    """Once a device has had application I/O, the policy holds back the comparison of third replicas for minutes."""
+    """The comparison of replicas waits at the turnstile `comparison`."""
     s = Site(make_cluster, "--replicas", str(replicas), "--device-size", "8GiB", *options)
-    s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "dynamic", "--bandwidth", "128KiB/s",
-             "--quiet-ms", 3600_000)
+    s.comparison = s.c.turnstile("rebuild")
     s.create("dirty", chunks)
     return s
 
@@ -42,8 +40,9 @@ def verify_without(s, *servers):
 
 
 def wait_protected(s):
-    return wait_until("every replica to count", 60, lambda: (
-        not (p := pool(s))["failed_pgs"] and p["comparing_pgs"] == p["degraded_pgs"] and p))
+    """A late replica catches up in the first steps of its comparison."""
+    return s.comparison.admit_until("every replica to count", lambda: (
+        not (p := pool(s))["failed_pgs"] and p["comparing_pgs"] == p["degraded_pgs"] and p), 4)
 
 
 @pytest.mark.parametrize("how, replicas, chunks", [
@@ -65,9 +64,8 @@ def test_one_returned_replica_has_every_write(make_cluster, how, replicas, chunk
             disk.poll(-1)
         assert all(map(disk.aio_command_completed, writes))
         disk.flush()
-        comparing = wait_protected(s)["comparing_pgs"]
+        assert wait_protected(s)["comparing_pgs"]
         s.control("kill", *lost)
-    print("PGs still being compared:", comparing)
     verify_without(s, *lost)
 
 
@@ -106,7 +104,7 @@ def test_a_late_replica_gets_clones_and_range_discards(make_cluster):
     s.ashlar("snapshot", "create", "old", "--volume", "dirty")
     s.write("dirty", step=3)
     s.ashlar("snapshot", "delete", "old")
-    wait_merged(s.c)  # the policy needs 4 s for each chunk that is merged without the late replica
+    wait_merged(s.c)
     s.ashlar("snapshot", "create", "newer", "--volume", "dirty")
     s.write("dirty", step=255)
     take_down(s, "crash")
@@ -156,7 +154,7 @@ def test_a_restored_mdm_does_not_promote_a_replica_dropped_since(make_cluster, t
     s.control("start", "sds3")
     restore(s.c, tmp_path / "backup", secure=True)
     s.verify()
-    s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "unlimited")
+    s.comparison.open()
     s.verify_without("sds1", "sds2")
 
 

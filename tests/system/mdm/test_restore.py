@@ -17,7 +17,7 @@ from lib.deduplication import altered, assert_exports, deduplicate, held_before,
 from lib.images import half_imported, leftovers, sparse_disk
 from lib.load import Load
 from lib.crc import crc32c
-from lib.migration import add_pool, grow, migrations, reading, speed_up, start_slowly, wait_moved
+from lib.migration import add_pool, grow, migrations, start_and_pause, wait_moved
 from lib.nvme_tls import Psk
 from lib.site import MIB, Site
 from lib.snapshots import assert_contents
@@ -381,9 +381,7 @@ def test_backups_from_before_and_during_a_migration(make_cluster):
     s = Disaster(make_cluster)
     add_pool(s.c, "--pgs", "64")
     grow(s.c, "pool1", 128)
-    with s.opened("v") as disk, reading(disk):
-        start_slowly(s.c, "v", "pool2")
-        s.ashlar("volume", "migrate", "v", "--pause")
+    start_and_pause(s.c, "v", "pool2", 5)
     s.write()
     during = s.dir / "during"
     s.ashlar("mdm", "backup", str(during))
@@ -392,7 +390,6 @@ def test_backups_from_before_and_during_a_migration(make_cluster):
     assert [m["state"] for m in migrations(s.c)] == ["paused"]
     s.verify()
     s.ashlar("volume", "migrate", "v", "--resume")
-    speed_up(s.c)
     wait_moved(s.c, "v", "pool2", "pool1")
     s.write(step=2)
     s.import_backup(during)

@@ -4,9 +4,8 @@ import re
 
 import pytest
 
-from lib.migration import reading
-from lib.sealing import MIB, create, sealed, shown, start, unpace, wait_unsealed
-from lib.snapshots import assert_contents, attached
+from lib.sealing import MIB, create, sealed, shown, start, wait_unsealed
+from lib.snapshots import assert_contents
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
@@ -17,17 +16,13 @@ SMALL = ("--pgs", 64, "--device-size", "256MiB")
 def test_the_free_space_can_be_written_during_an_unsealing(make_cluster):
     c = start(make_cluster, *SMALL, "--spare", 34, code=("--compression", "zstd"), sds=3, replicas=2)
     data = sealed(c, "v", b"v" * (198 * MIB))
-    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "dynamic", "--bandwidth", "1MiB",
-             "--quiet-ms", 3600_000)
-    with attached(c, "v", "--read-only") as disk, reading(disk):
-        for at in range(0, 64 * MIB, MIB):  # a device throttles only once it has seen application I/O
-            disk.pread(4096, at)
+    with c.turnstile("seal") as turnstile:
         c.ashlar("pool", "set", "pool1", "--compression", "off")
+        turnstile.admit(16)
         wait_until("the data to be charged as mirrors", 20,
                    lambda: abs((pool := shown(c))["usable_bytes"] - pool["free_bytes"] - len(data)) <= 4 * MIB)
         more = create(c, "w", b"w" * (28 * MIB))
         assert shown(c)["sealing"] != "off"
-    unpace(c)
     wait_unsealed(c)
     assert_contents(c, {"v": data, "w": more})
 

@@ -124,9 +124,10 @@ def test_three_lost_shards_wait_and_then_give_eio(make_cluster: MakeCluster) -> 
 def test_every_daemon_is_killed_while_sealing(make_cluster: MakeCluster) -> None:
     c = start(make_cluster, sds=6)
     data = sealing.create(c, "v", noise(96))
-    c.ashlar("volume", "seal", "v")
-    wait_until("the first shard", 20, lambda: sealing.shown(c).get("sealed_chunks"))
-    c.control("kill", "sds", "mdm")
+    with c.turnstile("seal") as turnstile:
+        c.ashlar("volume", "seal", "v")
+        turnstile.admit(48)  # the last ones are in flight
+        c.control("kill", "sds", "mdm")
     c.control("start", "sds", "mdm")
     wait_until("a leader", 30, c.leader)
     sealing.seal(c, "v")

@@ -83,12 +83,10 @@ def test_a_paused_migration_moves_no_shards(make_cluster: MakeCluster) -> None:
     data = sealed(c, "v", noise(96))
     migration.add_pool(c, "--pgs", "16")
     c.ashlar("pool", "set", "pool2", *CODE)
-    migration.set_pace(c, "favor-app", "--bandwidth", "1MiB")
-    with attached(c, "v", "--read-only") as disk, migration.reading(disk):
+    with c.turnstile("rebalance", "seal"):
         c.ashlar("volume", "migrate", "v", "--pool", "pool2")
         wait_shown(c, "the migration to begin", lambda s: s["misplaced_chunks"])
         c.ashlar("volume", "migrate", "v", "--pause")
-    migration.speed_up(c)
     sealed(c, "other", noise(96, 2))  # as much work as the migration has, and of a lower priority
     assert sealing.shown(c)["misplaced_chunks"] > 48
     migration.migrate(c, "v", "pool2")

@@ -15,7 +15,6 @@ from lib.wait import wait_until
 pytestmark = pytest.mark.full
 
 CODE = ("--erasure-code", "2+1", "--compression", "zstd")
-SLOW = ("--policy", "favor-app", "--bandwidth", "1MiB")
 
 
 def small_cluster(make_cluster: MakeCluster) -> DevCluster:
@@ -37,13 +36,12 @@ def fill(c: DevCluster, pool: str) -> None:
 def test_a_change_of_the_settings_keeps_its_space(make_cluster: MakeCluster, change: tuple[str, ...]) -> None:
     c = small_cluster(make_cluster)
     data = sealed(c, "v", b"a" * (128 * MIB))
-    c.ashlar("pool", "set-rebalance-policy", "pool1", *SLOW)
-    with attached(c, "v", "--read-only") as disk, migration.reading(disk):
+    with c.turnstile("seal") as turnstile:
         c.ashlar("pool", "set", "pool1", *change)
+        turnstile.admit(8)
         wait_shown(c, "the reservation", lambda s: s["reserved_migration_bytes"] > 48 * MIB)
         fill(c, "pool1")
         assert sealing.shown(c)["reserved_migration_bytes"] > 16 * MIB
-    sealing.unpace(c)
     wait_until("the change to end", 30, lambda: not sealing.shown(c)["reserved_migration_bytes"], pause=0.1)
     assert contents(c, "v") == data
 
@@ -55,15 +53,13 @@ def test_a_migration_can_end_in_either_pool(make_cluster: MakeCluster, end: str,
     data = sealed(c, "v", noise(96))
     migration.add_pool(c, "--pgs", "16", device_mib=256)
     c.ashlar("pool", "set", "pool2", *CODE)
-    migration.set_pace(c, "favor-app", "--bandwidth", "4MiB")
-    with attached(c, "v", "--read-only") as disk, migration.reading(disk):
+    with c.turnstile("rebalance", "seal") as turnstile:
         c.ashlar("volume", "migrate", "v", "--pool", "pool2")
-        wait_until("a third to move", 60, lambda: migration.migrations(c)[0]["percent"] > 33, pause=0.1)
+        turnstile.admit_until("a third to move", lambda: migration.migrations(c)[0]["percent"] > 33, 2)
         c.ashlar("volume", "migrate", "v", "--pause")
     wait_until("the bytes that are left", 10, lambda: 0 < migration.migrations(c)[0]["bytes_left"] < 64 * MIB)
     for name in migration.POOLS:
         fill(c, name)
-    migration.speed_up(c)
     c.ashlar("volume", "migrate", "v", end)
     if end == "--cancel":
         assert "the cancellation lacks" in migration.migrations(c)[0]["waiting"]

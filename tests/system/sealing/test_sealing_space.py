@@ -10,7 +10,6 @@ import pytest
 
 from lib import sealing
 from lib.cluster import DevCluster
-from lib.migration import reading
 from lib.replication import events, write
 from lib.sealing import BLOCK, MakeCluster, noise, raw_bytes, seal, sealed, start, wait_raw
 from lib.snapshots import MIB, attached, contents, refused
@@ -109,7 +108,6 @@ def test_sealed_data_is_overwritten_during_the_resync_of_a_full_pool(make_cluste
     c = make_cluster("--mdm", "1", "--device-size", "256MiB", "--sds", "4", "--pgs", "32")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600", "--erasure-code", "2+1")
     sealed(c, "s", noise(16))
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     c.ashlar("volume", "set", "v", "--seal", "off")
     c.ashlar("volume", "create", "r", "--size", "32MiB")
@@ -121,9 +119,9 @@ def test_sealed_data_is_overwritten_during_the_resync_of_a_full_pool(make_cluste
             for chunk in range(768):
                 filler.pwrite(b"v" * MIB, chunk * MIB)
         wait_until("a full pool", 30, lambda: "POOL_FULL" in sealing.reasons(c))
-        with attached(c, "r") as other, reading(other):
+        with c.turnstile("rebuild") as turnstile:
             c.control("start", "sds2")
-            wait_until("the resync", 30, lambda: sealing.shown(c)["building_pgs"])
+            turnstile.admit(8)
             for chunk in range(3):
                 cold.pwrite(b"s" * BLOCK, chunk * MIB)
                 assert cold.pread(BLOCK, chunk * MIB) == b"s" * BLOCK

@@ -95,22 +95,23 @@ def test_snapshots_and_backups_with_a_server_down(make_cluster, tmp_path, cycles
 def test_snapshots_and_backups_during_a_rebalance(make_cluster, tmp_path, cycles):
     c = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "16", "--device-size", "8GiB")
     prepare(c)
-    filler_mib = max(256, cycles)  # outlasts the cycles at this bandwidth
+    filler_mib = max(64, cycles)
     c.ashlar("volume", "create", "filler", "--size", f"{filler_mib}MiB")
-    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "dynamic", "--bandwidth", "512KiB",
-             "--quiet-ms", "60000")
+    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "unlimited")
+    turnstile = c.turnstile("rebalance")
     with attached(c, "filler") as disk:
         for chunk in range(filler_mib):
             disk.zero(MIB, chunk * MIB, nbd.CMD_FLAG_NO_HOLE)
     c.ashlar("device", "remove", "sds3-d1")
 
     def draining():
+        turnstile.admit(2)
         return any(work["kind"] != "rebuild" for work in c.ashlar("rebuild", "list")["work"])
     wait_until("the rebalance to begin", 30, draining)
     c.ashlar("snapshot", "delete", "before")
     expected = cycle(c, tmp_path, cycles, draining)
 
-    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "unlimited")
+    turnstile.open()
     wait_until("the device to be drained", 120, lambda: len(c.ashlar("device", "list")["devices"]) == 2)
     wait_merged(c)
     assert_contents(c, expected)

@@ -23,18 +23,18 @@ def test_a_new_server_gets_its_share(make_cluster, tmp_path):
     c = make_cluster("--sds", "5", "--device-size", "1GiB", "--pgs", "128")
     device = next(d for d in c.ashlar("device", "list")["devices"] if d["sds"] == "sds5")
     c.ashlar("device", "remove", "--device", device["name"])  # no data yet: the pool begins with four servers
-    c.ashlar("pool", "set-rebalance-policy", "--pool", "pool1", "--policy", "dynamic", "--quiet-ms", "3600000",
-             "--bandwidth", "1MiB")  # until the work has been listed
+    c.ashlar("pool", "set-rebalance-policy", "--pool", "pool1", "--policy", "unlimited")
     c.volume("grow", "256MiB")
     subprocess.run([f"{BIN}/ashlar-load", "--volume", "grow", "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1"],
                    env=c.env, check=True, capture_output=True, timeout=120)
     wait_until("both copies of all data to be counted", 20, lambda: sum(used(c).values()) == 512 * MIB)
     load = Load(c, "grow", 1, bs="16k", qd="4")
+    turnstile = c.turnstile("rebalance")
     c.ashlar("device", "add", "--sds", "sds5", "--pool", "pool1", "--path", device["path"], "--force")
     work = wait_until("the work to be listed", 20, lambda: c.ashlar("rebuild", "list")["work"])[0]
     assert (work["pool"], work["kind"]) == ("pool1", "rebalance")
     assert 50 <= work["groups_left"] + work["groups_done"] <= 52  # a fifth of 256 copies, and no other
-    c.ashlar("pool", "set-rebalance-policy", "--pool", "pool1", "--policy", "unlimited")
+    turnstile.open()
     c.wait_balanced(120)
     wait_until("the end of the rebalance", 60, lambda: c.messages("REBALANCED"))
     load.end()

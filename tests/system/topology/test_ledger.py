@@ -7,7 +7,7 @@ import nbd
 import pytest
 
 from lib.gateway import Api, metric
-from lib.migration import add_pool, migrations, reading, slow_down, speed_up, start_and_pause
+from lib.migration import add_pool, migrations, start_and_pause, start_partly
 from lib.replication import events, pair, reasons, wait_group, write
 from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
@@ -15,8 +15,6 @@ from lib.wait import wait_until
 pytestmark = pytest.mark.ci
 
 SMALL = ("--mdm", "1", "--device-size", "256MiB")
-# favor-app would lift its limit whenever the client stalls for half a second.
-THROTTLED = ("dynamic", "--quiet-ms", "60000")
 
 
 def pool(c, name="pool1"):
@@ -197,12 +195,12 @@ def test_thin_writes_leave_room_for_a_third_replica(make_cluster):
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     write(c, "v", (0, b"v" * (160 * MIB)))
     wait_reported(c, "v", 160 * MIB)
-    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
-    c.ashlar("pool", "set", "pool1", "--replicas", "3")
-    wait_until("the first new replicas", 30, lambda: (shown := pool(c))["building_pgs"] or not shown["pending_pgs"])
-    free = pool(c)["usable_bytes"] // MIB - 160
-    assert free * 0.7 < allocate(c, "v", range(160, 500)) < free * 1.1
     c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "unlimited")
+    with c.turnstile("rebalance") as turnstile:
+        c.ashlar("pool", "set", "pool1", "--replicas", "3")
+        turnstile.admit(16)
+        free = pool(c)["usable_bytes"] // MIB - 160
+        assert free * 0.7 < allocate(c, "v", range(160, 500)) < free * 1.1
     wait_until("the third replicas", 90, lambda: not pool(c)["pending_pgs"])
     assert pool(c)["used_bytes"] < pool(c)["usable_bytes"] * 1.03
 
@@ -217,7 +215,6 @@ def test_a_thick_migration_can_be_cancelled_after_its_source_was_filled(make_clu
     start_and_pause(c, "v", "pool2", 50)
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
     assert allocate(c, "filler", range(400)) < (pool(c)["usable_bytes"] - len(data)) // MIB * 1.1
-    speed_up(c)
     c.ashlar("volume", "migrate", "v", "--cancel", "--wait", "--timeout", "90", timeout=110)
     assert_contents(c, {"v": data})
 
@@ -231,19 +228,15 @@ def test_a_migration_frees_its_source_and_its_cancellation_waits_for_space(make_
     c.ashlar("volume", "create", "filler", "--size", "1GiB")
     assert allocate(c, "filler", range(200)) < 200
     add_pool(c, "--pgs", "64", device_mib=256)
-    slow_down(c, "5MiB")
-    with attached(c, "v", "--read-only") as disk, reading(disk):
-        c.ashlar("volume", "migrate", "v", "--pool", "pool2")
+    with start_partly(c, "v", "pool2", 50) as turnstile:
         # A paused migration does not drop the source's replicas of what has arrived.
-        wait_until("half of the data to leave the source", 90,
-                   lambda: migrations(c)[0]["percent"] > 50 and pool(c)["free_bytes"] > 45 * MIB, pause=0.1)
+        turnstile.admit_until("half of the data to leave the source", lambda: pool(c)["free_bytes"] > 45 * MIB, 8)
         c.ashlar("volume", "migrate", "v", "--pause")
     assert_metric(c, "reserved_migration_bytes", MIB, "pool2")
     wait_until("the source to be relieved", 20, lambda: pool(c)["free_bytes"] > 45 * MIB)
     assert allocate(c, "filler", range(200, 220)) == 20
     wait_until("the usage to be reported", 20, lambda: c.allocated("filler") > 125 * MIB)
 
-    speed_up(c)
     result = c.run("volume", "migrate", "v", "--cancel")
     assert not result.returncode and "the cancellation lacks" in result.stdout + result.stderr
     c.control("kill", "mdm1")
@@ -278,7 +271,6 @@ def test_a_migrating_thin_volume_stops_growing_once_its_target_is_full(make_clus
     chunks = iter(range(64 + room, 1024))
     wait_until("a refusal", 20, lambda: not allocate(c, "v", [next(chunks)]), pause=0.5)
     assert allocate(c, "v", range(64)) == 64
-    speed_up(c)
     c.ashlar("volume", "migrate", "v", "--resume", "--wait", "--timeout", "90", timeout=110)
     assert not is_warned()
     assert allocate(c, "thick", range(128)) == 128
@@ -294,7 +286,6 @@ def test_a_stalled_cancellation_advises_to_go_on(make_cluster):
     fill_to(c, 42)
     add_pool(c, "--pgs", "64", device_mib=256)
     start_and_pause(c, "v", "pool2", 50)
-    speed_up(c)
     c.ashlar("device", "remove", "sds3-d1", "--force")  # the source can no longer hold both volumes
     wait_until("the rebuild", 60, lambda: not c.status()["degraded_pgs"])
     c.ashlar("volume", "migrate", "v", "--cancel")
@@ -318,7 +309,6 @@ def test_a_paused_migration_of_a_deleted_volume_is_reported(make_cluster):
     assert "is paused" in c.run("wait", "rebalanced", "--timeout", "1").stderr
     advice = re.search("`ashlar (volume undelete v)`", refused(c, "volume", "migrate", "v", "--cancel"))[1]
     c.ashlar(*advice.split())
-    speed_up(c)
     c.ashlar("volume", "migrate", "v", "--cancel", "--wait", "--timeout", "60", timeout=80)
 
 
@@ -415,9 +405,8 @@ def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     c.ashlar("volume", "create", "old", "--size", "512MiB")
     write(c, "old", (0, b"a" * (filled * MIB)))
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "5MiB")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
-    with attached(c, "v") as disk, attached(c, "old", "--read-only") as old, reading(old):
+    with attached(c, "v") as disk, c.turnstile("rebuild") as turnstile:
         c.control("kill", "sds3")
         degraded = wait_until("degraded PGs", 20, lambda: c.status()["degraded_pgs"])
 
@@ -425,24 +414,29 @@ def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
             assert pool(c)["free_bytes"] > 0
             return c.status()["degraded_pgs"]
         for chunk in range(8):
-            wait_until("the rebuild to advance", 60, lambda eighths=8 - chunk: pgs_left() * 8 < degraded * eighths)
+            turnstile.admit_until("the rebuild to advance",
+                                  lambda eighths=8 - chunk: pgs_left() * 8 < degraded * eighths, 32)
             disk.pwrite(b"b" * 4096, chunk * MIB)
+
+
+def resync_partly(c, turnstile):
+    degraded = pool(c)["degraded_pgs"]
+    c.control("start", "sds2")
+    turnstile.admit_until("a part of the resync", lambda: pool(c)["degraded_pgs"] < degraded * 3 // 4, 16)
+    assert pool(c)["degraded_pgs"] > degraded // 4
 
 
 def test_a_resync_does_not_charge_a_thick_volume_twice(make_cluster):
     c = make_cluster(*SMALL, "--sds", "2", "--pgs", "64")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600")
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", *THROTTLED, "--bandwidth", "1MiB")
     c.ashlar("volume", "create", "t", "--size", "176MiB", "--thick")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     free = pool(c)["free_bytes"]
     c.control("kill", "sds2")
     c.wait_down("sds2")
     write(c, "t", (0, b"t" * (176 * MIB)))
-    with attached(c, "t", "--read-only") as old, reading(old):
-        c.control("start", "sds2")
-        degraded = pool(c)["degraded_pgs"]
-        wait_until("a part of the resync", 60, lambda: degraded // 2 < pool(c)["degraded_pgs"] < degraded - 2)
+    with c.turnstile("rebuild") as turnstile:
+        resync_partly(c, turnstile)
         assert abs(pool(c)["free_bytes"] - free) <= 2 * MIB
         assert c.ashlar("volume", "show", "t")["allocated_bytes"] >= 174 * MIB
         write(c, "v", (0, b"v" * (8 * MIB)))
@@ -451,7 +445,6 @@ def test_a_resync_does_not_charge_a_thick_volume_twice(make_cluster):
 def test_a_resync_does_not_make_the_pool_seem_emptier(make_cluster):
     c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600")
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", *THROTTLED, "--bandwidth", "1MiB")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     allocate(c, "v", [0])
     c.control("kill", "sds2")
@@ -459,10 +452,8 @@ def test_a_resync_does_not_make_the_pool_seem_emptier(make_cluster):
     usable = pool(c)["usable_bytes"] // MIB
     filled = usable * 80 // 100
     write(c, "v", (0, b"v" * (filled * MIB)))
-    with attached(c, "v", "--read-only") as old, reading(old):
-        c.control("start", "sds2")
-        degraded = pool(c)["degraded_pgs"]
-        wait_until("a part of the resync", 60, lambda: degraded // 2 < pool(c)["degraded_pgs"] < degraded - 2)
+    with c.turnstile("rebuild") as turnstile:
+        resync_partly(c, turnstile)
         assert pool(c)["used_bytes"] > filled * MIB * 9 // 10
         assert "do not fit" in refused(c, "volume", "create", "t", "--size", (usable - filled + 16) * MIB, "--thick")
 

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from lib.load import Load
-from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_slowly, wait_moved
+from lib.migration import add_pool, grow, migrate, migrations, start_and_pause, start_partly, wait_moved
 
 SMALL = ("--sds", "3", "--pgs", "16", "--device-size", "512MiB")
 
@@ -67,11 +67,9 @@ def test_pause_and_cancel(make_cluster):
     add_pool(c, "--pgs", "16")
     c.volume("v", "64MiB")
     load = Load(c, "v", 3, qd="4")
-    start_slowly(c, "v", "pool2")
-    c.ashlar("volume", "migrate", "v", "--pause")
+    start_and_pause(c, "v", "pool2", 5)
     assert migrations(c)[0]["state"] == "paused"
     load.progress("I/O during the pause")
-    speed_up(c)
     c.ashlar("volume", "migrate", "v", "--cancel", "--wait", "--timeout", "40")
     wait_moved(c, "v", "pool1", "pool2")
     load.end()
@@ -93,12 +91,11 @@ def test_a_vtree_moves_there_and_back_with_failures(make_cluster):
     expected = {name: digest(server) for name, server in servers.items()}
     load = Load(c, "clone", 4, qd="4")
     for target, source, victim in (("pool2", "pool1", "sds1"), ("pool1", "pool2", "sds2")):
-        start_slowly(c, "v", target)
-        leader = c.leader()
-        c.control("kill", victim, leader)
-        load.progress("I/O after the failures")
-        c.control("start", victim, leader)
-        speed_up(c)
+        with start_partly(c, "v", target):
+            leader = c.leader()
+            c.control("kill", victim, leader)
+            load.progress("I/O after the failures")
+            c.control("start", victim, leader)
         wait_moved(c, "clone", target, source)
         assert {name: digest(server) for name, server in servers.items()} == expected
     load.end()

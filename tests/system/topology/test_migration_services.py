@@ -9,7 +9,7 @@ import pytest
 
 from lib import iscsi
 from lib.load import Load
-from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_slowly, wait_moved
+from lib.migration import add_pool, grow, migrate, migrations, start_partly, wait_moved
 from lib.replication import pair, sync, write
 from lib.snapshots import MIB, assert_contents, contents
 from lib.wait import wait_until
@@ -128,7 +128,7 @@ def test_a_volume_leaves_a_write_back_cache_and_returns(make_cluster, tmp_path):
     add_pool(c, "--pgs", "32")
     load = Load(c, "v", 5, qd="4")
     for target, source in (("pool2", "pool1"), ("pool1", "pool2")):
-        start_slowly(c, "v", target)
-        speed_up(c)
+        with start_partly(c, "v", target):
+            load.progress("I/O during the migration")
         wait_moved(c, "v", target, source)
     load.end()

@@ -7,7 +7,7 @@ import pytest
 
 from lib.clock import YEAR, restart_with_clock
 from lib.load import Load
-from lib.migration import add_pool, grow, migrate, migrations, speed_up, start_and_pause, start_slowly, wait_moved
+from lib.migration import add_pool, grow, migrate, migrations, start_and_pause, start_partly, wait_moved
 from lib.replication import reasons, write
 from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
@@ -24,7 +24,7 @@ def test_with_an_sds_down_a_pending_rotation_and_a_new_leader_with_a_wrong_clock
     load = Load(c, "v", 6, qd="4")
     leader = c.leader()
     restart_with_clock(c, *({"mdm1", "mdm2"} - {leader}), offset_s=YEAR)
-    start_slowly(c, "v", "pool2")
+    turnstile = start_partly(c, "v", "pool2")
     c.control("kill", "sds3")
     c.wait_down("sds3")
     c.ashlar("security", "rotate", "--no-wait")
@@ -34,7 +34,7 @@ def test_with_an_sds_down_a_pending_rotation_and_a_new_leader_with_a_wrong_clock
     load.progress("I/O under the new leader")
     assert migrations(c)[0]["state"] == "paused"
     c.ashlar("volume", "migrate", "v", "--resume")
-    speed_up(c)
+    turnstile.open()
     wait_until("the migration to say why it waits", 60, lambda: "MIGRATION_WAITING" in reasons(c))
     assert c.ashlar("security", "status")["pending"]
 
@@ -43,10 +43,9 @@ def test_with_an_sds_down_a_pending_rotation_and_a_new_leader_with_a_wrong_clock
     wait_moved(c, "v", "pool2", "pool1")
     c.control("start", "sds3", leader)
     c.wait_in_sync()
-    start_slowly(c, "v", "pool1")
-    c.ashlar("volume", "migrate", "v", "--cancel")
-    c.control("kill", c.leader())
-    speed_up(c)
+    with start_partly(c, "v", "pool1"):
+        c.ashlar("volume", "migrate", "v", "--cancel")
+        c.control("kill", c.leader())
     wait_until("the cancellation", 60, lambda: not migrations(c))
     wait_moved(c, "v", "pool2", "pool1")
     load.end()
@@ -98,7 +97,6 @@ def test_other_volumes_cannot_take_the_space_of_a_migration(make_cluster, provis
     c.ashlar("volume", "create", "late", "--size", "64MiB", "--pool", "pool1", "--thick")
     assert "needs 64" in refused(c, "volume", "migrate", "late", "--pool", "pool2")
     c.ashlar("volume", "delete", "late", "--purge")
-    speed_up(c)
     c.ashlar("volume", "migrate", "v", "--resume")
     wait_moved(c, "v", "pool2", "pool1")
     write(c, "v", (0, data))
@@ -113,7 +111,7 @@ def test_a_migration_lets_the_rebuild_of_its_source_finish(make_cluster):
             disk.pwrite(b"x" * MIB, chunk * MIB)
     c.volume("busy", "16MiB")
     add_pool(c, "--pgs", "16")
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app,bandwidth=128KiB")
+    turnstile = c.turnstile("rebuild")
     for pool in ("pool1", "pool2"):
         c.ashlar("pool", "set", pool, "--rebuild-grace", "1")
     load = Load(c, "busy", 8, qd="2")
@@ -123,5 +121,6 @@ def test_a_migration_lets_the_rebuild_of_its_source_finish(make_cluster):
     wait_until("the reason", 30, lambda: "is being rebuilt" in str(migrations(c)))
     assert migrations(c)[0]["state"] != "running"
     c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "unlimited")
+    turnstile.open()
     wait_until("the migration", 60, lambda: c.ashlar("volume", "show", "v")["pool"] == "pool2")
     load.end()

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "cli/core/terminal.h"
+#include "cli/snapshot/snapshot.h"
+#include "common/base/list.h"
 #include "common/base/pb.h"
 #include "common/base/plural.h"
 #include "common/base/real_name.h"
@@ -14,6 +16,12 @@ static const struct cli_opt run_opts[] = {
 	{CLI_NAME_OPT("snapshot-policy", "policy whose volumes to back up"), .alias = "policy",
 	 .required = true, .bare = true},
 	{.name = "full", .type = CLI_FLAG, .help = "read all data, and start new chains"},
+	{0},
+};
+
+static const struct cli_opt cancel_opts[] = {
+	{CLI_NAME_OPT("snapshot-policy", "policy whose backup to cancel"), .alias = "policy",
+	 .required = true, .bare = true},
 	{0},
 };
 
@@ -36,7 +44,11 @@ static const struct cli_opt delete_opts[] = {
 	 .arg = "ID",
 	 .bare = true,
 	 .required = true,
-	 .help = "backup to delete, with all of its volumes"},
+	 .help = "backup to delete"},
+	{.name = "volume",
+	 .type = CLI_TEXT,
+	 .arg = "NAME",
+	 .help = "only this volume, by its name at that time (default: all)"},
 	{CLI_BACKUP_TARGET},
 	{.name = "yes", .type = CLI_FLAG, .help = "do not ask"},
 	{0},
@@ -46,6 +58,29 @@ static void warn(void *arg, const char *text)
 {
 	cli_progress_clear();
 	cli_line(stderr, "ashlar: ", text);
+}
+
+static bool is_late(void *arg)
+{
+	const struct cli_repository *r = ash_container_of(arg, struct cli_repository, transfer);
+
+	return r->interrupted(arg) ||
+	       (r->transfer.args->timeout_given && !cli_left_ms(r->transfer.args));
+}
+
+/* restic would retry for 15 minutes. --timeout does not limit the reading of data that may follow.
+ */
+static struct ash_error list_in_time(struct cli_repository *r)
+{
+	struct ash_error err;
+
+	r->interrupted = r->transfer.env.cancelled;
+	r->transfer.env.cancelled = is_late;
+	err = ash_repository_list(&r->repository);
+	if (ash_failed(&err) && is_late(&r->transfer) && !r->interrupted(&r->transfer))
+		err = ash_error_make(ASH_E_STATE, "the repository was not listed within --timeout");
+	r->transfer.env.cancelled = r->interrupted;
+	return err;
 }
 
 struct ash_error cli_repository_open(struct cli_repository *r, const struct cli_args *a)
@@ -66,7 +101,7 @@ struct ash_error cli_repository_open(struct cli_repository *r, const struct cli_
 	/* The user's own keys go only to a location that the user has typed. */
 	err = ash_repository_open(&r->repository, !r->target);
 	if (!ash_failed(&err))
-		err = ash_repository_list(&r->repository);
+		err = cli_has(a, "replace") ? ash_repository_list(&r->repository) : list_in_time(r);
 	if (ash_failed(&r->repository.catalog.doubt))
 		warn(NULL, r->repository.catalog.doubt.message);
 	return err;
@@ -132,25 +167,39 @@ static int run_backup(const struct cli_args *a)
 	return code;
 }
 
+static int cancel_backup(const struct cli_args *a)
+{
+	Pb__CmdVolumeBackup c = PB__CMD_VOLUME_BACKUP__INIT;
+	struct ash_error err;
+
+	c.op = ASH_BACKUP_OP(CANCEL);
+	return cli_show_outcome(a, cli_backup_send(a, &c, &err), &err,
+				"the backup of snapshot policy \"%s\" is cancelled",
+				cli_text(a, "snapshot-policy"));
+}
+
 /* ---------------------------------------------------------------- list */
 
 static const struct cli_col cols[] = {
-	{"BACKUP", "backup", CLI_COL_TEXT}, {"TIME", "time", CLI_COL_TEXT},
-	{"POLICY", "policy", CLI_COL_TEXT}, {"VOLUME", "volume", CLI_COL_TEXT},
-	{"SIZE", "size", CLI_COL_SIZE},	    {"KIND", "kind", CLI_COL_TEXT},
-	{"STATE", "state", CLI_COL_TEXT},   {0},
+	{"BACKUP", "backup", CLI_COL_TEXT},   {"TIME", "time", CLI_COL_TEXT},
+	{"POLICY", "policy", CLI_COL_TEXT},   {"VOLUME", "volume", CLI_COL_TEXT},
+	{"SIZE", "size", CLI_COL_SIZE},	      {"KIND", "kind", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},     {"TENANT", "tenant", CLI_COL_TEXT},
+	{"CLUSTER", "cluster", CLI_COL_TEXT}, {0},
 };
 
 static json_t *describe(const struct ash_backup *b, const struct ash_backup_member *m)
 {
 	const char *kind = m->file && *m->file->backing ? "increment" : "full";
 
-	return json_pack("{s:s, s:o, s:s, s:s, s:s, s:o, s:o, s:s?, s:s?, s:s}", "backup", b->id,
-			 "time", ash_json_time(b->unix_s), "system", b->manifest.system, "policy",
-			 b->policy_name, "volume", m->name, "volume_id", cli_json_number(m->volume),
-			 "size", cli_json_number(m->size_bytes), "kind", m->file ? kind : NULL,
-			 "file", m->file ? m->file->name : NULL, "state",
-			 ash_backup_member_state(m));
+	return json_pack("{s:s, s:o, s:s, s:s, s:s, s:o, s:o, s:s?, s:s?, s:s, s:s?, s:s}",
+			 "backup", b->id, "time", ash_json_time(b->unix_s), "system",
+			 b->manifest.system, "policy", b->policy_name, "volume", m->name,
+			 "volume_id", cli_json_number(m->volume), "size",
+			 cli_json_number(m->size_bytes), "kind", m->file ? kind : NULL, "file",
+			 m->file ? m->file->name : NULL, "state", ash_backup_member_state(m),
+			 "tenant", *m->tenant ? m->tenant : NULL, "cluster",
+			 *b->system_name ? b->system_name : b->manifest.system);
 }
 
 static int list_backups(const struct cli_args *a)
@@ -164,7 +213,7 @@ static int list_backups(const struct cli_args *a)
 		return cli_fail(a, &err);
 	rows = json_array();
 	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
-		for (size_t i = 0; i < b->count; i++)
+		for (size_t i = 0; i < b->count && !b->superseded; i++)
 			if (!cli_given(a, "volume") ||
 			    cli_backup_member_is(&b->members[i], cli_text(a, "volume")))
 				json_array_append_new(rows, describe(b, &b->members[i]));
@@ -173,23 +222,6 @@ static int list_backups(const struct cli_args *a)
 
 /* ---------------------------------------------------------------- verify, delete */
 
-/* Returns a copy of the target as it is once the work has ended, else NULL. */
-static Pb__BackupTarget *perform(const struct cli_args *a, Pb__CmdVolumeBackup *c,
-				 Pb__BackupWork work, struct ash_error *ret_err)
-{
-	Pb__BackupTarget *t = cli_backup_target(a, cli_text(a, "backup-target"), ret_err);
-	Pb__Reply *last = NULL;
-
-	if (!t)
-		return NULL;
-	c->target = t->id;
-	ash_pb_free(t);
-	*ret_err = cli_backup_perform(a, c, work, &last);
-	t = last ? ash_pb_clone(ASH_PB_FIND(last->query, backup_targets, id, c->target)) : NULL;
-	ash_pb_free(last);
-	return t;
-}
-
 static struct ash_error verify_target(const struct cli_args *a, size_t *ret_count)
 {
 	Pb__CmdVolumeBackup c = PB__CMD_VOLUME_BACKUP__INIT;
@@ -197,9 +229,11 @@ static struct ash_error verify_target(const struct cli_args *a, size_t *ret_coun
 	Pb__BackupTarget *t;
 
 	c.op = ASH_BACKUP_OP(VERIFY);
-	t = perform(a, &c, ASH_WORK(VERIFICATION), &err);
+	t = cli_backup_request(a, &c, ASH_WORK(VERIFICATION), &err);
 	for (size_t i = 0; t && i < t->n_damaged; i++)
 		cli_line(stderr, "ashlar: damaged: ", t->damaged[i]);
+	for (size_t i = 0; t && i < t->n_missing; i++)
+		cli_line(stderr, "ashlar: missing: ", t->missing[i]);
 	*ret_count = t ? t->backup_count : 0;
 	ash_pb_free(t);
 	return err;
@@ -244,28 +278,54 @@ static int verify_backups(const struct cli_args *a)
 	return cli_written(a);
 }
 
+static bool has(char *const *list, size_t count, const char *text)
+{
+	for (size_t i = 0; i < count; i++)
+		if (!strcmp(list[i], text))
+			return true;
+	return false;
+}
+
+static struct ash_error request_deletion(const struct cli_args *a, Pb__CmdVolumeBackup *c)
+{
+	char deletion[ASH_BACKUP_DELETION_BYTES];
+	struct ash_error err;
+	Pb__BackupTarget *t = cli_backup_request(a, c, ASH_WORK(EXPIRY), &err);
+
+	ash_backup_deletion(c, deletion);
+	if (t && ash_failed(&err) && has(t->deletions, t->n_deletions, deletion))
+		ash_error_wrap(&err, "the deletion stays queued, and will be retried: ");
+	if (t && !ash_failed(&err) && has(t->not_found, t->n_not_found, deletion))
+		err = ash_error_make(ASH_E_NOT_FOUND,
+				     "there is no backup %s%s; see `ashlar backup list`", c->backup,
+				     *c->name ? " of that volume" : "");
+	ash_pb_free(t);
+	return err;
+}
+
 static int delete_backup(const struct cli_args *a)
 {
 	struct ash_error err = ash_error_make(ASH_E_STATE, "cancelled; nothing was deleted");
 	Pb__CmdVolumeBackup c = PB__CMD_VOLUME_BACKUP__INIT;
-	Pb__BackupTarget *t = NULL;
+	bool whole = !cli_given(a, "volume");
+	struct ash_name volume = {0};
 	struct cli_args step = *a;
 
-	c.op = ASH_BACKUP_OP(DELETE);
+	c.op = whole ? ASH_BACKUP_OP(DELETE) : ASH_BACKUP_OP(DELETE_VOLUME);
 	c.backup = cli_text(a, "backup");
-	if (cli_confirm(&step, "This deletes the backup of all its volumes for good. Continue?"))
-		t = perform(&step, &c, ASH_WORK(EXPIRY), &err);
-	for (size_t i = 0; t && i < t->n_not_found && !ash_failed(&err); i++)
-		if (!strcmp(t->not_found[i], c.backup))
-			err = ash_error_make(ASH_E_NOT_FOUND,
-					     "there is no backup %s; see `ashlar backup list`",
-					     c.backup);
-	ash_pb_free(t);
+	c.name = volume.text;
+	if (!whole && !ash_name_from_display(cli_text(a, "volume"), &volume))
+		err = ash_error_make(ASH_E_USAGE, "--volume: not a valid volume name");
+	else if (cli_confirm(
+			 &step,
+			 whole ? "This deletes the backup of all its volumes for good. Continue?"
+			       : "This deletes the backup of that volume for good. Continue?"))
+		err = request_deletion(&step, &c);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	if (a->json)
 		return cli_show_json(a, json_pack("{s:s}", "backup", c.backup));
-	fprintf(a->out, "backup %s deleted\n", c.backup);
+	fprintf(a->out, "backup %s%s deleted\n", c.backup, whole ? "" : " of that volume");
 	return cli_written(a);
 }
 
@@ -274,6 +334,9 @@ const struct cli_verb cli_backup_verbs[] = {
 	 "The policy needs --backup-to, and may be paused. The run counts towards its retention. The\n"
 	 "command waits for the backup, which continues if the command is interrupted.",
 	 "ashlar backup run nightly", run_opts, run_backup, NULL},
+	{"backup", "cancel", "Cancel a policy's running or queued backup",
+	 "It counts as failed, and is not retried. The policy's next round starts another.",
+	 "ashlar backup cancel nightly", cancel_opts, cancel_backup, NULL},
 	{"backup", "list", "List the backups in a repository",
 	 "This host needs restic and the repository's file in /etc/ashlar/backup. With --repository, the\n"
 	 "secrets may be in the environment instead, and no cluster is needed.",
@@ -287,7 +350,8 @@ const struct cli_verb cli_backup_verbs[] = {
 	 "appears or changes only once its checksums have matched. This host reads the repository.",
 	 "ashlar backup restore v1 --at 2d --as v1-old", cli_backup_restore_opts,
 	 cli_backup_restore, NULL},
-	{"backup", "delete", "Delete a backup", "Data that other backups need stays.",
+	{"backup", "delete", "Delete a backup",
+	 "Data that other backups need stays. A deletion that fails stays queued, and is retried.",
 	 "ashlar backup delete 20270102T020000Z-5e1f03aa", delete_opts, delete_backup, NULL},
 	{0},
 };

@@ -20,12 +20,18 @@ Pb__Reply *cli_backup_query(const struct cli_args *a, struct ash_error *ret_err)
 /* A copy of the target @name, or with "" of the only one; for ash_pb_free(). NULL on an error. */
 Pb__BackupTarget *cli_backup_target(const struct cli_args *a, const char *name,
 				    struct ash_error *ret_err);
+Pb__Reply *cli_backup_send(const struct cli_args *a, Pb__CmdVolumeBackup *c,
+			   struct ash_error *ret_err);
 /*
  * Sends @c and waits for the daemon's @work, showing its progress. Once that has ended, also with
  * an error, *@ret_last is the state of all targets and jobs. A creation sets c->target.
  */
 struct ash_error cli_backup_perform(const struct cli_args *a, Pb__CmdVolumeBackup *c,
 				    Pb__BackupWork work, Pb__Reply **ret_last);
+/* The same in the target of --backup-target. Returns a copy of it once the work has ended, else
+ * NULL. */
+Pb__BackupTarget *cli_backup_request(const struct cli_args *a, Pb__CmdVolumeBackup *c,
+				     Pb__BackupWork work, struct ash_error *ret_err);
 
 /* ---------------------------------------------------------------- backup.c */
 
@@ -33,6 +39,7 @@ struct cli_repository {
 	struct cli_transfer transfer;
 	struct ash_repository repository;
 	Pb__BackupTarget *target;
+	bool (*interrupted)(void *arg); /* the transfer's own `cancelled` */
 };
 
 /* Lists the repository of --repository or --backup-target, read-only. Close it in any case. */

@@ -2,7 +2,7 @@
 /* ashlar backup restore */
 #include <string.h>
 
-#include "cli/backup/backup.h"
+#include "cli/backup/restore_int.h"
 #include "cli/bench/load.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
@@ -10,6 +10,8 @@
 #include "common/base/pb.h"
 #include "common/base/real_name.h"
 #include "common/base/uuid.h"
+
+#define DAY_S 86400
 
 const struct cli_opt cli_backup_restore_opts[] = {
 	{.name = "volume",
@@ -19,6 +21,10 @@ const struct cli_opt cli_backup_restore_opts[] = {
 	 .many = true,
 	 .required = true,
 	 .help = "volume, by its name at the time of the backup"},
+	{.name = "all",
+	 .type = CLI_FLAG,
+	 .waives = true,
+	 .help = "every volume of the backup, with its class, tenant and policy; repeat it to resume"},
 	{.name = "backup",
 	 .type = CLI_TEXT,
 	 .arg = "ID",
@@ -32,25 +38,16 @@ const struct cli_opt cli_backup_restore_opts[] = {
 	 .arg = "NAME",
 	 .help = "volume to create or replace (default: the same name)"},
 	{CLI_REPLACE},
+	{CLI_LIKE},
 	{CLI_NAME_OPT("pool", "storage pool of a new volume (default: the only one)")},
 	{CLI_DOMAIN("domain of the pool")},
 	{.name = "skip-unreadable",
 	 .type = CLI_FLAG,
-	 .help = "accept a backup that has zeros in place of unreadable blocks"},
+	 .help = "accept zeros in place of blocks that were unreadable or are damaged"},
+	{CLI_FORCE("with --all: start even if the pool seems too small")},
 	{CLI_BACKUP_TARGET},
 	{CLI_REPOSITORY},
 	{0},
-};
-
-struct restore {
-	const struct cli_args *args;
-	const struct cli_value *names;
-	struct cli_repository *source;
-	const struct ash_backup *backup;
-	const Pb__Map *map;
-	char system[ASH_UUID_TEXT];
-	struct ash_name as;
-	json_t *results;
 };
 
 /* ---------------------------------------------------------------- choosing the backup */
@@ -63,32 +60,60 @@ static const struct ash_backup_member *member_named(const struct ash_backup *b, 
 	return NULL;
 }
 
-static bool matches(const struct restore *r, const struct ash_backup *b)
+/* A date includes that day. */
+static uint64_t latest_unix_s(const struct cli_args *a)
+{
+	const char *text = cli_text(a, "at");
+
+	return cli_number(a, "at") + (strchr(text, '-') && !strchr(text, ':') ? DAY_S - 1 : 0);
+}
+
+static bool matches(const struct cli_restore *r, const struct ash_backup *b)
 {
 	for (size_t i = 0; i < r->names->count; i++)
 		if (!member_named(b, r->names->list[i]))
 			return false;
 	if (cli_given(r->args, "backup"))
 		return !strcmp(b->id, cli_text(r->args, "backup"));
-	return !cli_given(r->args, "at") || b->unix_s <= cli_number(r->args, "at");
+	return !cli_given(r->args, "at") || b->unix_s <= latest_unix_s(r->args);
+}
+
+static bool is_own(const struct cli_restore *r, const struct ash_backup *b)
+{
+	return !strcmp(b->manifest.system, r->system);
+}
+
+/* The newest backup of one policy would pass for all. */
+static struct ash_error check_only_policy(const struct cli_restore *r)
+{
+	const struct ash_catalog *c = &r->source->repository.catalog;
+
+	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
+		if (b->policy != r->backup->policy ||
+		    strcmp(b->manifest.system, r->backup->manifest.system) != 0)
+			return ash_error_make(
+				ASH_E_INVALID,
+				"the repository has backups of several policies; see `ashlar backup list`, and restore one of each with --backup");
+	return ash_error_ok();
 }
 
 /* This cluster's own backups come first. Among those of several others, only the user can choose.
  */
-static struct ash_error choose(struct restore *r)
+static struct ash_error choose(struct cli_restore *r)
 {
 	const struct ash_catalog *c = &r->source->repository.catalog;
 	const struct ash_backup *own = NULL, *other = NULL;
-	bool several = false;
+	bool several = false, shared = false;
 
 	if (ash_failed(&c->doubt) && !cli_given(r->args, "backup"))
 		return ash_error_make(
 			ASH_E_STATE,
 			"the list of backups may lack the newest; see `ashlar backup list`, and choose one with --backup");
 	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++) {
-		if (!matches(r, b))
+		shared |= is_own(r, b);
+		if (b->superseded || !matches(r, b))
 			continue;
-		if (!strcmp(b->manifest.system, r->system))
+		if (is_own(r, b))
 			own = b;
 		several |= other && strcmp(other->manifest.system, b->manifest.system) != 0;
 		other = b;
@@ -96,16 +121,25 @@ static struct ash_error choose(struct restore *r)
 	if (!own && several)
 		return ash_error_make(
 			ASH_E_INVALID,
-			"several clusters have backups of that name; see `ashlar backup list --json`, and choose one with --backup");
+			"several clusters have backups of that name; see `ashlar backup list`, and choose one with --backup");
+	if (!own && other && shared && !cli_given(r->args, "backup"))
+		return ash_error_make(
+			ASH_E_STATE,
+			"only another cluster has such a backup; to use it anyway, add --backup %s",
+			other->id);
 	r->backup = own ?: other;
 	if (r->backup)
-		return ash_error_ok();
+		return r->names->count || cli_given(r->args, "backup") ? ash_error_ok()
+								       : check_only_policy(r);
+	if (!r->names->count)
+		return ash_error_make(ASH_E_NOT_FOUND,
+				      "there is no such backup; see `ashlar backup list`");
 	return ash_error_make(ASH_E_NOT_FOUND,
 			      "no such backup has volume \"%.100s\"%s; see `ashlar backup list`",
 			      r->names->list[0], r->names->count > 1 ? " and the others" : "");
 }
 
-static const char *destination(const struct restore *r, const struct ash_backup_member *m)
+static const char *destination(const struct cli_restore *r, const struct ash_backup_member *m)
 {
 	return *r->as.text ? r->as.text : m->name;
 }
@@ -115,30 +149,79 @@ static bool is_mapped(const Pb__Map *map, const Pb__Volume *v)
 	return ASH_PB_FIND(map, mappings, volume, v->id);
 }
 
+/* False if the backup does not record the owner, and its volume is gone. */
+static bool find_owner(const struct cli_restore *r, const struct ash_backup *b,
+		       const struct ash_backup_member *m, uint64_t *ret_tenant)
+{
+	const Pb__Volume *same = is_own(r, b) ? ASH_PB_FIND(r->map, volumes, id, m->volume) : NULL;
+
+	*ret_tenant = same ? same->tenant_id : m->tenant_id;
+	return same || (m->vtree && (is_own(r, b) || !m->tenant_id));
+}
+
+static bool has_namesake_of_another_owner(const struct cli_restore *r,
+					  const struct ash_backup_member *m)
+{
+	const struct ash_catalog *c = &r->source->repository.catalog;
+
+	for (const struct ash_backup *b = c->backups; m->vtree && b < c->backups + c->count; b++) {
+		const struct ash_backup_member *other = member_named(b, m->name);
+
+		if (other && other->vtree && other->volume != m->volume &&
+		    other->tenant_id != m->tenant_id &&
+		    !strcmp(b->manifest.system, r->backup->manifest.system))
+			return true;
+	}
+	return false;
+}
+
+/* A name may outlive its volume, and pass to another tenant. @v is to be replaced, or NULL. */
+static struct ash_error check_owner(const struct cli_restore *r, const struct ash_backup_member *m,
+				    const Pb__Volume *v)
+{
+	uint64_t tenant = 0;
+	bool known = find_owner(r, r->backup, m, &tenant);
+
+	if (v && (known ? tenant != v->tenant_id : v->tenant_id != 0))
+		return ash_error_make(
+			ASH_E_STATE,
+			"the backup of \"%s\" %s another owner than volume \"%s\"; see `ashlar backup list`, and to use it anyway, add --backup %s",
+			m->name, known ? "has" : "may have", v->name, r->backup->id);
+	if (!v && has_namesake_of_another_owner(r, m))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"several owners have had a volume \"%s\"; see `ashlar backup list`, and choose one with --backup",
+			m->name);
+	return ash_error_ok();
+}
+
 /* Precedes every restore, so that a mistake does not leave half of a group restored. */
-static struct ash_error check_member(const struct restore *r, const struct ash_backup_member *m)
+struct ash_error cli_restore_check(const struct cli_restore *r, const struct ash_backup_member *m)
 {
 	const char *name = destination(r, m);
 	const Pb__Volume *v = cli_volume_named(r->map, name);
-	bool chosen = cli_given(r->args, "backup");
+	bool chosen = cli_given(r->args, "backup"), whole = !r->names->count;
 
 	/* A chosen one is tried, since its data may have been repaired. */
-	if (m->damaged && !chosen)
+	if (m->damaged && !chosen && !cli_given(r->args, "skip-unreadable"))
 		return ash_error_make(
 			ASH_E_STATE,
-			"backup %s of \"%s\" is damaged; see `ashlar backup list`, and choose another with --backup",
+			"backup %s of \"%s\" is damaged; choose another with --backup, or add --skip-unreadable",
 			r->backup->id, m->name);
 	if (m->incomplete && !cli_given(r->args, "skip-unreadable"))
 		return ash_error_make(
 			ASH_E_STATE,
 			"backup %s of \"%s\" is incomplete; choose another with --backup, or add --skip-unreadable",
 			r->backup->id, m->name);
+	if (whole)
+		return ash_error_ok();
 	if (!cli_given(r->args, "replace"))
 		return v ? ash_error_make(
 				   ASH_E_EXISTS,
 				   "\"%s\" already exists; choose another name with --as, or overwrite its contents with --replace",
 				   name)
-			 : ash_error_ok();
+		       : chosen ? ash_error_ok()
+				: check_owner(r, m, NULL);
 	if (!v)
 		return ash_error_make(ASH_E_NOT_FOUND, "there is no volume \"%s\" to replace",
 				      name);
@@ -153,12 +236,12 @@ static struct ash_error check_member(const struct restore *r, const struct ash_b
 			ASH_E_STATE,
 			"the backup is of another volume that was named \"%s\"; to use it anyway, add --backup %s",
 			name, r->backup->id);
-	return ash_error_ok();
+	return chosen ? ash_error_ok() : check_owner(r, m, v);
 }
 
 /* ---------------------------------------------------------------- settings */
 
-static void apply_setting(const struct restore *r, const char *volume, const char *what,
+static void apply_setting(const struct cli_restore *r, const char *volume, const char *what,
 			  Pb__Command__CCase c_case, void *body)
 {
 	struct cli_args fresh = cli_afresh(r->args);
@@ -171,7 +254,7 @@ static void apply_setting(const struct restore *r, const char *volume, const cha
 	cli_line(stderr, "ashlar: note: ", err.message);
 }
 
-static void restore_labels(const struct restore *r, const char *volume, json_t *labels)
+static void restore_labels(const struct cli_restore *r, const char *volume, json_t *labels)
 {
 	ash_auto_free Pb__VolumeLabel *items =
 		ash_xcalloc(json_object_size(labels) + 1, sizeof(*items));
@@ -193,7 +276,7 @@ static void restore_labels(const struct restore *r, const char *volume, json_t *
 }
 
 /* Guests and drivers find a volume by its serial number and labels, so a copy gets neither. */
-static void restore_settings(const struct restore *r, const char *volume, const json_t *settings)
+void cli_restore_settings(const struct cli_restore *r, const char *volume, const json_t *settings)
 {
 	Pb__CmdVolumeSet seal = PB__CMD_VOLUME_SET__INIT, serial = PB__CMD_VOLUME_SET__INIT;
 
@@ -214,38 +297,84 @@ static void restore_settings(const struct restore *r, const char *volume, const 
 
 /* ---------------------------------------------------------------- the verb */
 
-static struct ash_error restore_member(const struct restore *r, const struct ash_backup_member *m,
-				       struct ash_transfer_target target)
+const struct ash_backup_member *cli_restore_relative(const struct cli_restore *r,
+						     const struct ash_backup_member *const *members,
+						     size_t index)
+{
+	const struct ash_backup_member *m = members[index];
+
+	if (!m->vtree || !ash_gate_has(ASH_GATE_OF(r->map->system), ASH_GATE_IMPORTS))
+		return NULL;
+	for (size_t i = 0; i < index; i++)
+		if (members[i]->vtree == m->vtree && members[i]->size_bytes <= m->size_bytes)
+			return members[i];
+	return NULL;
+}
+
+struct ash_error cli_restore_data(const struct cli_restore *r, const struct ash_backup_member *m,
+				  const struct ash_transfer_target *target, json_t **ret_settings)
 {
 	struct ash_transfer_result result = {0};
+	struct ash_error err;
+
+	r->source->transfer.start_ms = 0;
+	err = ash_backup_restore(&r->source->repository, r->backup, m->volume, target, &result,
+				 ret_settings);
+	cli_progress_clear();
+	if (ash_failed(&err))
+		return err;
+	json_array_append_new(r->results,
+			      json_pack("{s:s, s:o, s:b}", "volume", destination(r, m),
+					"data_bytes", cli_json_number(result.progress.data_bytes),
+					"incomplete", result.incomplete));
+	if (!r->args->json)
+		cli_transfer_report(r->args, &result, r->backup->id, "restored to",
+				    destination(r, m));
+	return err;
+}
+
+static struct ash_error restore_member(const struct cli_restore *r,
+				       const struct ash_backup_member *m,
+				       const struct ash_backup_member *relative,
+				       struct ash_transfer_target target)
+{
 	json_auto_t *settings = NULL;
 	struct ash_error err;
 
 	target.volume = destination(r, m);
-	r->source->transfer.start_ms = 0;
-	err = ash_backup_restore(&r->source->repository, r->backup, m->volume, &target, &result,
-				 &settings);
-	cli_progress_clear();
-	if (ash_failed(&err)) {
-		if (json_array_size(r->results))
-			ash_error_wrap(&err,
-				       "only the volumes before \"%s\" were restored from %s: ",
-				       m->name, r->backup->id);
+	if (relative && !target.like && !target.replace)
+		target.like = relative->name;
+	err = cli_restore_data(r, m, &target, &settings);
+	if (ash_failed(&err) && json_array_size(r->results))
+		ash_error_wrap(&err,
+			       "only the volumes before \"%s\" were restored from %s: ", m->name,
+			       r->backup->id);
+	if (ash_failed(&err) || target.replace)
 		return err;
+	cli_restore_settings(r, target.volume, settings);
+	if (m->tenant_id)
+		fprintf(stderr,
+			"ashlar: note: the new volume belongs to the operator; to return it, run `ashlar tenant assign %s --volume %s`\n",
+			m->tenant, target.volume);
+	return err;
+}
+
+static struct ash_error restore_named(const struct cli_restore *r,
+				      struct ash_transfer_target target)
+{
+	ash_auto_free const struct ash_backup_member **members =
+		ash_xcalloc(r->names->count, sizeof(*members));
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < r->names->count && !ash_failed(&err); i++) {
+		members[i] = member_named(r->backup, r->names->list[i]);
+		err = restore_member(r, members[i], cli_restore_relative(r, members, i), target);
 	}
-	if (!target.replace)
-		restore_settings(r, target.volume, settings);
-	json_array_append_new(r->results,
-			      json_pack("{s:s, s:o, s:b}", "volume", target.volume, "data_bytes",
-					cli_json_number(result.progress.data_bytes), "incomplete",
-					result.incomplete));
-	if (!r->args->json)
-		cli_transfer_report(r->args, &result, r->backup->id, "restored to", target.volume);
 	return err;
 }
 
 /* Sets no hold if the repository is none of this cluster's targets. */
-static struct ash_error hold_backup(const struct restore *r, struct ash_backup_hold **ret_hold)
+static struct ash_error hold_backup(const struct cli_restore *r, struct ash_backup_hold **ret_hold)
 {
 	const struct ash_repository *repository = &r->source->repository;
 	struct cli_args fresh = cli_afresh(r->args);
@@ -265,7 +394,7 @@ static struct ash_error hold_backup(const struct restore *r, struct ash_backup_h
 	return err;
 }
 
-static void release_backup(const struct restore *r, struct ash_backup_hold *hold)
+static void release_backup(const struct cli_restore *r, struct ash_backup_hold *hold)
 {
 	struct ash_error err = ash_backup_release(hold, r->source->repository.met_damage);
 
@@ -273,7 +402,7 @@ static void release_backup(const struct restore *r, struct ash_backup_hold *hold
 		cli_line(stderr, "ashlar: the damage was not reported to the MDM: ", err.message);
 }
 
-static struct ash_error restore_all(struct restore *r)
+static struct ash_error restore(struct cli_restore *r)
 {
 	struct ash_backup_hold *hold = NULL;
 	struct ash_transfer_target target = {0};
@@ -286,18 +415,30 @@ static struct ash_error restore_all(struct restore *r)
 	if (!ash_failed(&err))
 		err = choose(r);
 	for (size_t i = 0; r->backup && i < r->names->count && !ash_failed(&err); i++)
-		err = check_member(r, member_named(r->backup, r->names->list[i]));
+		err = cli_restore_check(r, member_named(r->backup, r->names->list[i]));
+	if (r->backup && !ash_failed(&err) && !is_own(r, r->backup))
+		cli_line(stderr, "ashlar: note: the backup is from another cluster, ",
+			 *r->backup->system_name ? r->backup->system_name
+						 : r->backup->manifest.system);
 	if (r->backup && !ash_failed(&err))
 		err = hold_backup(r, &hold);
-	for (size_t i = 0; r->backup && i < r->names->count && !ash_failed(&err); i++)
-		err = restore_member(r, member_named(r->backup, r->names->list[i]), target);
+	if (r->backup && !ash_failed(&err))
+		err = r->names->count ? restore_named(r, target) : cli_restore_whole(r, target);
 	if (hold)
 		release_backup(r, hold);
 	return err;
 }
 
-static struct ash_error check_usage(struct restore *r)
+static struct ash_error check_usage(struct cli_restore *r)
 {
+	bool whole = cli_given(r->args, "all");
+
+	if (whole && (r->names->count || cli_given(r->args, "as") ||
+		      cli_given(r->args, "replace") || cli_given(r->args, "like")))
+		return ash_error_make(ASH_E_USAGE,
+				      "--all takes no volume, --as, --replace or --like");
+	if (!whole && cli_given(r->args, "force"))
+		return ash_error_make(ASH_E_USAGE, "--force needs --all");
 	if (cli_given(r->args, "backup") && cli_given(r->args, "at"))
 		return ash_error_make(ASH_E_USAGE, "give either --backup or --at");
 	if (cli_given(r->args, "as") && r->names->count > 1)
@@ -312,19 +453,19 @@ int cli_backup_restore(const struct cli_args *a)
 {
 	cli_auto_repository struct cli_repository source = {0};
 	json_auto_t *results = json_array();
-	struct restore r = {
+	struct cli_restore r = {
 		.args = a, .names = cli_value(a, "volume"), .source = &source, .results = results};
 	struct ash_error err = check_usage(&r);
 	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query(a, "map", &err);
 
 	if (reply) {
 		r.map = reply->query->map;
-		err = restore_all(&r);
+		err = restore(&r);
 	}
 	ash_pb_free(reply);
 	if (ash_failed(&err) || !r.backup)
 		return cli_fail(a, &err);
-	if (!cli_given(a, "replace"))
+	if (!cli_given(a, "replace") && r.names->count)
 		fputs("ashlar: note: a new volume has no backups until it is added to a snapshot policy\n",
 		      stderr);
 	if (a->json)

@@ -5,6 +5,7 @@
 #include "cli/backup/backup.h"
 #include "cli/bench/load.h"
 #include "cli/core/settings.h"
+#include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/pb.h"
 
@@ -30,6 +31,8 @@ CLI_SETTINGS(set_settings, ash_backup_target_table, ASH_FOR_PATCH, "volume_backu
 	     .lenient = true);
 
 static const struct cli_opt name_opts[] = {{TARGET}, {0}};
+static const struct cli_opt repair_opts[] = {
+	{TARGET}, {.name = "yes", .type = CLI_FLAG, .help = "do not ask"}, {0}};
 
 Pb__Reply *cli_backup_query(const struct cli_args *a, struct ash_error *ret_err)
 {
@@ -65,10 +68,10 @@ Pb__BackupTarget *cli_backup_target(const struct cli_args *a, const char *name,
 	return found;
 }
 
-static Pb__Reply *send_command(const struct cli_args *a, Pb__CmdVolumeBackup *c,
-			       struct ash_error *ret_err)
+Pb__Reply *cli_backup_send(const struct cli_args *a, Pb__CmdVolumeBackup *c,
+			   struct ash_error *ret_err)
 {
-	const char *option = c->op == ASH_BACKUP_OP(RUN) ? "snapshot-policy" : "backup-target";
+	const char *option = cli_has(a, "snapshot-policy") ? "snapshot-policy" : "backup-target";
 	struct cli_args fresh = cli_afresh(a);
 
 	return cli_change_named(&fresh, PB__COMMAND__C_VOLUME_BACKUP, c, (char *)"",
@@ -109,7 +112,7 @@ struct ash_error cli_backup_perform(const struct cli_args *a, Pb__CmdVolumeBacku
 				    Pb__BackupWork work, Pb__Reply **ret_last)
 {
 	struct ash_error err = ash_error_ok();
-	Pb__Reply *reply = send_command(a, c, &err);
+	Pb__Reply *reply = cli_backup_send(a, c, &err);
 	uint64_t ticket = reply && reply->r_case == PB__REPLY__R_ADMIN ? reply->admin->id : 0;
 
 	ash_pb_free(reply);
@@ -120,6 +123,22 @@ struct ash_error cli_backup_perform(const struct cli_args *a, Pb__CmdVolumeBacku
 	err = await(a, work, c->policy ?: c->target, ticket, ret_last);
 	cli_progress_clear();
 	return err;
+}
+
+Pb__BackupTarget *cli_backup_request(const struct cli_args *a, Pb__CmdVolumeBackup *c,
+				     Pb__BackupWork work, struct ash_error *ret_err)
+{
+	Pb__BackupTarget *t = cli_backup_target(a, cli_text(a, "backup-target"), ret_err);
+	Pb__Reply *last = NULL;
+
+	if (!t)
+		return NULL;
+	c->target = t->id;
+	ash_pb_free(t);
+	*ret_err = cli_backup_perform(a, c, work, &last);
+	t = last ? ash_pb_clone(ASH_PB_FIND(last->query, backup_targets, id, c->target)) : NULL;
+	ash_pb_free(last);
+	return t;
 }
 
 static int create_target(const struct cli_args *a)
@@ -133,7 +152,7 @@ static int create_target(const struct cli_args *a)
 		err = cli_backup_perform(a, &c, ASH_WORK(SETUP), &last);
 	if (ash_failed(&err) && last) {
 		c.op = ASH_BACKUP_OP(DELETE_TARGET);
-		ash_pb_free(send_command(a, &c, &ignored));
+		ash_pb_free(cli_backup_send(a, &c, &ignored));
 	}
 	ash_pb_free(last);
 	if (ash_failed(&err))
@@ -158,8 +177,8 @@ static int set_target(const struct cli_args *a)
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	c.op = ASH_BACKUP_OP(SET_TARGET);
-	return cli_show_outcome(a, send_command(a, &c, &err), &err, "backup target \"%s\" changed",
-				cli_text(a, "backup-target"));
+	return cli_show_outcome(a, cli_backup_send(a, &c, &err), &err,
+				"backup target \"%s\" changed", cli_text(a, "backup-target"));
 }
 
 static int delete_target(const struct cli_args *a)
@@ -168,9 +187,42 @@ static int delete_target(const struct cli_args *a)
 	struct ash_error err;
 
 	c.op = ASH_BACKUP_OP(DELETE_TARGET);
-	return cli_show_outcome(a, send_command(a, &c, &err), &err,
+	return cli_show_outcome(a, cli_backup_send(a, &c, &err), &err,
 				"backup target \"%s\" deleted; its repository stays",
 				cli_text(a, "backup-target"));
+}
+
+static int maintain(const struct cli_args *a, Pb__BackupOp op, Pb__BackupWork work,
+		    const char *done)
+{
+	Pb__CmdVolumeBackup c = PB__CMD_VOLUME_BACKUP__INIT;
+	struct ash_error err;
+
+	c.op = op;
+	ash_pb_free(cli_backup_request(a, &c, work, &err));
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:o}", "id", cli_json_number(c.target)));
+	fprintf(a->out, "backup target \"%s\" %s\n", cli_text(a, "backup-target"), done);
+	return cli_written(a);
+}
+
+static int prune_target(const struct cli_args *a)
+{
+	return maintain(a, ASH_BACKUP_OP(PRUNE), ASH_WORK(PRUNE), "pruned");
+}
+
+static int repair_target(const struct cli_args *a)
+{
+	struct ash_error err = ash_error_make(ASH_E_STATE, "cancelled; nothing was changed");
+	struct cli_args step = *a;
+
+	if (!cli_confirm(
+		    &step,
+		    "This deletes the data that cannot be read now, and gives up the missing backups. Are the storage and the path to it sound?"))
+		return cli_fail(a, &err);
+	return maintain(&step, ASH_BACKUP_OP(REPAIR), ASH_WORK(VERIFICATION), "repaired");
 }
 
 static const struct cli_col cols[] = {
@@ -178,6 +230,7 @@ static const struct cli_col cols[] = {
 	{"STATE", "state", CLI_COL_TEXT},
 	{"BACKUPS", "backup_count", CLI_COL_NUMBER},
 	{"DAMAGED", "damaged_count", CLI_COL_NUMBER},
+	{"USED", "used_bytes", CLI_COL_SIZE},
 	{"WORK", "progress.work", CLI_COL_TEXT},
 	{"REPOSITORY", "repository", CLI_COL_TEXT},
 	{0},
@@ -193,6 +246,9 @@ static const struct cli_col show_cols[] = {
 	{"  of", "progress.size_bytes", CLI_COL_SIZE},
 	{"Backups", "backup_count", CLI_COL_NUMBER},
 	{"  damaged", "damaged_backups", CLI_COL_LIST},
+	{"  missing", "missing_backups", CLI_COL_LIST},
+	{"Used", "used_bytes", CLI_COL_SIZE},
+	{"  reclaimable", "reclaimable_bytes", CLI_COL_SIZE},
 	{"Bandwidth limit per second", "bandwidth_limit_bytes_per_s", CLI_COL_SIZE},
 	{"Check every", "check_interval_seconds", CLI_COL_SECONDS},
 	{"Last check", "checked", CLI_COL_TEXT},
@@ -226,6 +282,14 @@ const struct cli_verb cli_backup_target_verbs[] = {
 	 "Work that is running keeps its bandwidth limit.",
 	 "ashlar backup-target set offsite --bandwidth-limit 100Mbit", set_settings.opts,
 	 set_target, NULL},
+	{"backup-target", "prune", "Free the space of expired and deleted backups now",
+	 "The daemon also does so by itself, once they take a quarter as much as the others, or the\n"
+	 "storage is full.",
+	 "ashlar backup-target prune offsite", name_opts, prune_target, NULL},
+	{"backup-target", "repair", "Delete damaged data, and give up missing backups",
+	 "First rule out faulty hardware and proxies, verify again, and restore what you need: whatever\n"
+	 "cannot be read during the repair is deleted. New backups then upload that data again.",
+	 "ashlar backup-target repair offsite", repair_opts, repair_target, NULL},
 	{"backup-target", "delete", "Delete a backup target that no policy uses",
 	 "The repository and its backups stay.", "ashlar backup-target delete offsite", name_opts,
 	 delete_target, NULL},

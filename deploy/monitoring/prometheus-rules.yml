@@ -230,7 +230,7 @@ groups:
           summary: "Replication reports {{ $labels.code }}; see ashlar status"
           runbook_url: 'https://{{ range query "topk(1, ashlar_system_health)" }}{{ .Labels.instance }}{{ end }}/manual/reference/codes.html#{{ $labels.code }}'
       - alert: AshlarBackupsNeedAttention
-        expr: max without (instance) (ashlar_system_health_reasons{code=~"VOLUME_BACKUP_(OVERDUE|INCOMPLETE)|VOLUME_NOT_BACKED_UP|BACKUP_(FAILED|TARGET_FAILED|DAMAGED)"}) > 0
+        expr: max without (instance) (ashlar_system_health_reasons{code=~"VOLUME_BACKUP_(OVERDUE|INCOMPLETE)|VOLUME_NOT_BACKED_UP|BACKUP_(FAILED|TARGET_FAILED|DAMAGED|MISSING)"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -104,6 +104,7 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_backup_run,
 	&v1_backup_verify,
 	&v1_backup_deletion,
+	&v1_backup_pruning,
 	&v1_pairing,
 	&v1_replication_sync,
 	&v1_replication_full_copy,

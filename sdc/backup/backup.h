@@ -12,7 +12,7 @@
 #include "sdc/transfer/transfer.h"
 
 #define ASH_BACKUP_NAME_BYTES 64 /* of a file */
-#define ASH_BACKUP_SETTINGS_MAX 16
+#define ASH_BACKUP_SETTINGS_MAX 20
 
 /* A restic snapshot, which has one file. Its strings belong to the catalog. */
 struct ash_backup_file {
@@ -22,25 +22,28 @@ struct ash_backup_file {
 	uint64_t bytes;
 	bool marked;  /* as damaged, in the repository */
 	bool damaged; /* the same, or the result of a verification */
-	bool verified, needed, released;
+	bool verified, needed;
 };
 
+/* @vtree is 0 unless the backup records it and the owner. @tenant is "" for the operator. */
 struct ash_backup_member {
-	uint64_t volume, size_bytes;
-	const char *name;
+	uint64_t volume, size_bytes, vtree, tenant_id;
+	const char *name, *tenant;
+	const char *tags[2];	      /* that describe it; the second may be NULL */
 	struct ash_backup_file *file; /* the newest of its chain; NULL if that is missing */
-	bool incomplete, damaged;
+	bool incomplete, damaged, expired;
 };
 
 /* The snapshots of one consistency group. @number counts the policy's backups from 0. */
 struct ash_backup {
 	struct ash_backup_file manifest;
-	const char *id, *policy_name;
+	const char *id, *policy_name, *system_name;
 	uint64_t policy, group, number, unix_s;
 	struct ash_backup_member *members;
 	size_t count;
-	bool damaged; /* any member is */
-	bool expired;
+	bool damaged;	 /* any member is */
+	bool expired;	 /* all members are */
+	bool superseded; /* an interrupted change of its tags has left this older copy */
 };
 
 /**
@@ -58,12 +61,25 @@ struct ash_catalog {
 };
 
 /**
+ * struct ash_ledger - the backups of one cluster that must exist. Each listing adds what it finds.
+ * @ids: a set; NULL without the feature "backup-ledger".
+ * @is_new: the next listing also adds the backups of which it finds only files.
+ */
+struct ash_ledger {
+	const char *system;
+	json_t *ids;
+	bool is_new;
+};
+
+/**
  * struct ash_repository - the caller sets the members up to @active, and zeroes the others.
- * @work_dir: for restic's cache. With NULL, nothing is written, not even a lock.
+ * @work_dir: for restic's cache. With NULL, the repository is only read, without a lock.
  * @bytes_per_s: upload limit; 0 for none.
  * @warn: gets the env's argument, and each error that restic reports while it keeps trying.
  * @active: gets that argument whenever restic has started, moved data or computed; may be NULL.
- * @met_damage: the last restore has failed on a damaged or missing file.
+ * @met_damage: a restore has met a damaged or missing file.
+ * @full: the storage has refused a write for lack of space.
+ * @fresh_cache: a directory that has only what was read since the open; may be NULL.
  */
 struct ash_repository {
 	const struct ash_transfer_env *env;
@@ -72,9 +88,11 @@ struct ash_repository {
 	void (*warn)(void *arg, const char *text);
 	void (*active)(void *arg);
 
-	bool met_damage;
+	bool met_damage, full;
+	char *fresh_cache;
 	char *settings[ASH_BACKUP_SETTINGS_MAX]; /* restic's whole environment */
 	struct ash_catalog catalog;
+	struct ash_ledger ledger;
 };
 
 /* ---------------------------------------------------------------- secrets.c, restic.c */
@@ -88,6 +106,23 @@ struct ash_error ash_repository_open(struct ash_repository *r, bool or_environme
 void ash_repository_close(struct ash_repository *r);
 /* Initializes the repository, unless it exists. */
 struct ash_error ash_repository_create(struct ash_repository *r);
+
+/* ---------------------------------------------------------------- lock.c */
+
+/* Removes the locks of this daemon's dead processes, and expired ones. Precedes any writing. */
+struct ash_error ash_repository_unlock(struct ash_repository *r);
+
+/* ---------------------------------------------------------------- ledger.c */
+
+/* Precedes the first listing. @system is borrowed. */
+void ash_ledger_open(struct ash_ledger *l, const char *system, const Pb__BackupTarget *target);
+/* Stops expecting @id, which the MDM must have released. */
+void ash_ledger_release(struct ash_ledger *l, const char *id);
+/* The ids that the catalog lacks, as a new array. */
+json_t *ash_ledger_missing(const struct ash_repository *r);
+/* Adds to @s what is missing, and what the ledger has gained since @target. */
+void ash_ledger_summarize(const struct ash_repository *r, const Pb__BackupTarget *target,
+			  Pb__BackupSummary *s);
 
 /* ---------------------------------------------------------------- catalog.c */
 
@@ -106,12 +141,14 @@ Pb__BackupSummary *ash_catalog_summary(const struct ash_catalog *c, const char *
  * struct ash_backup_request - a backup of job->run. The callbacks get the env's argument.
  * @open: replaces the open volumes by those with these ids. The base's id may be 0.
  * @confirm: fails unless the run is still valid. It precedes the manifest.
+ * @omit: gets each volume that the backup will lack.
  */
 struct ash_backup_request {
 	const Pb__BackupJob *job;
 	const char *system, *system_name;
 	struct ash_error (*open)(void *arg, const uint64_t ids[2], struct ash_volume *ret_open[2]);
 	struct ash_error (*confirm)(void *arg);
+	void (*omit)(void *arg, uint64_t volume, const char *why);
 };
 
 struct ash_backup_result {
@@ -119,14 +156,30 @@ struct ash_backup_result {
 	uint64_t stored_bytes;
 };
 
-/* Finds the backup instead, if an interrupted attempt has completed it. Updates the catalog. */
+/*
+ * Leaves out the volumes that fail, unless all do. Finds the backup instead, if an interrupted
+ * attempt has completed it. Updates the catalog.
+ */
 struct ash_error ash_backup_store(struct ash_repository *r,
 				  const struct ash_backup_request *request,
 				  struct ash_backup_result *ret_result);
 
+/* ---------------------------------------------------------------- manifest.c */
+
+/* ASH_E_INVALID means that it is damaged. */
+struct ash_error ash_manifest_read(struct ash_repository *r, const struct ash_backup *b,
+				   json_t **ret_manifest);
+/* The volume's entry, if it has a valid size and at least one file; else NULL. */
+json_t *ash_manifest_volume(const json_t *manifest, uint64_t volume);
+/* For ash_pb_free(). NULL in a backup from before the feature "backup-ledger". */
+Pb__BackupDefinitions *ash_manifest_definitions(const json_t *manifest);
+
 /* ---------------------------------------------------------------- restore.c */
 
-/* @ret_settings: the volume's entry in the manifest, for json_decref(). @target has no `like`. */
+/*
+ * With target->allow_incomplete, damaged data is restored as zeros.
+ * @ret_settings: the volume's entry in the manifest, for json_decref().
+ */
 struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_backup *b,
 				    uint64_t volume, const struct ash_transfer_target *target,
 				    struct ash_transfer_result *ret_result, json_t **ret_settings);
@@ -145,20 +198,35 @@ struct ash_error ash_backup_release(struct ash_backup_hold *hold, bool met_damag
 
 /* Reads every backup, and sets the `damaged` flags. May replace the catalog. Damage is no error. */
 struct ash_error ash_repository_verify(struct ash_repository *r);
-/* Records those flags, and removes damaged data, which new backups would otherwise reuse. */
-struct ash_error ash_repository_repair(struct ash_repository *r);
-/* Checks the structure and a part of the data. If that finds errors, verifies and repairs. */
+/* The same for the daemon: first rebuilds a flawed index, and then records the flags. */
+struct ash_error ash_repository_examine(struct ash_repository *r);
+/* Checks the structure and a part of the data. If that finds errors, examines the repository. */
 struct ash_error ash_repository_check(struct ash_repository *r, uint64_t turn);
+/* Deletes the data that cannot be read, so it needs an administrator's request. Then examines. */
+struct ash_error ash_repository_repair(struct ash_repository *r);
 
 /* ---------------------------------------------------------------- expire.c */
 
-/* Sets `expired` on the backups of @system that the target's jobs no longer keep, and on its
- * deletions. */
+/* Whether an entry of BackupTarget.deletions names the member @m of @b. */
+bool ash_deletion_matches(const char *deletion, const struct ash_backup *b,
+			  const struct ash_backup_member *m);
+/*
+ * Sets `expired` on the target's deletions, and on what the jobs in @state no longer keep of
+ * @system. With a @state of NULL, the retention does not apply.
+ */
 void ash_catalog_select_expired(struct ash_catalog *c, const char *system, const Pb__Backups *state,
 				const Pb__BackupTarget *target);
-/* Forgets those, and files that no backup needs. No backup of @system may be running. Updates the
- * catalog. */
+/*
+ * Forgets those, which the ledger must have released, and then the files that no backup needs. No
+ * backup of @system may be running. Updates the catalog.
+ */
 struct ash_error ash_repository_expire(struct ash_repository *r, const char *system);
+
+/* ---------------------------------------------------------------- prune.c */
+
+/* The space that the listed files take, after deduplication and compression; 0 if unknown. */
+uint64_t ash_repository_needed_bytes(struct ash_repository *r);
+/* Frees the rest, unless a backup is missing or damaged. Updates the catalog. */
 struct ash_error ash_repository_prune(struct ash_repository *r);
 
 #endif

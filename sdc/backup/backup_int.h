@@ -3,6 +3,7 @@
 #ifndef ASHLAR_SDC_BACKUP_BACKUP_INT_H
 #define ASHLAR_SDC_BACKUP_BACKUP_INT_H
 
+#include "common/base/htab.h"
 #include "sdc/backup/backup.h"
 #include "sdc/transfer/child.h"
 #include "sdc/transfer/pump.h"
@@ -11,11 +12,34 @@
 #define ASH_JSON_EACH json_array_foreach /* a name that clang-format treats as a loop */
 #define ASH_BACKUP_FORMAT 1
 #define ASH_BACKUP_SUM_BYTES 32
+#define ASH_BACKUP_CHAIN_MAX 1000 /* ends a cycle */
 
 /* ---------------------------------------------------------------- secrets.c */
 
 /* Overwrites the repository's secrets in @text. */
 void ash_repository_redact(const struct ash_repository *r, char *text);
+/* Whether the host's file now has other settings than those that were opened. */
+bool ash_repository_secrets_changed(const struct ash_repository *r);
+
+/* ---------------------------------------------------------------- cache.c */
+
+/* Names the repository's own files in the work directory. */
+uint64_t ash_repository_key(const struct ash_repository *r);
+/* restic's option for a reader's cache. The daemon's lasting one would hide damaged metadata. */
+const char *ash_repository_fresh_cache(struct ash_repository *r);
+void ash_repository_drop_cache(struct ash_repository *r);
+
+/* ---------------------------------------------------------------- lock.c */
+
+/* Records, beyond the daemon's death, that the process @pid may leave a lock; or that it has not.
+ */
+void ash_lock_note_holder(const struct ash_repository *r, pid_t pid, bool may_hold);
+
+/* ---------------------------------------------------------------- ledger.c */
+
+void ash_ledger_add(struct ash_ledger *l, const char *id);
+void ash_ledger_note_listing(struct ash_ledger *l, struct ash_catalog *c);
+bool ash_ledger_is_satisfied(const struct ash_repository *r);
 
 /* ---------------------------------------------------------------- restic.c */
 
@@ -26,6 +50,7 @@ void ash_repository_redact(const struct ash_repository *r, char *text);
  * struct ash_restic - one process.
  * @env: for waiting on its pipes; passes its warnings on meanwhile.
  * @io_bytes, @cpu_ns: its counters when it was last reported as active.
+ * @stopped: why waiting for its retries is pointless; code 0 if it is not.
  * @code, @output, @errors: set by its end. The code is -1 if it was killed or never ran.
  */
 struct ash_restic {
@@ -34,6 +59,7 @@ struct ash_restic {
 	struct ash_transfer_env env;
 	off_t warned_bytes;
 	uint64_t sampled_ns, io_bytes, cpu_ns;
+	struct ash_error stopped;
 	int code;
 	char *output, *errors;
 };
@@ -44,9 +70,12 @@ void ash_restic_done(struct ash_restic *p);
 /* @p must be zeroed or have ended. @input: its standard input, or -1. */
 struct ash_error ash_restic_start(struct ash_restic *p, struct ash_repository *r,
 				  const char *const args[], int input);
+/* The same, but it cannot get more than three lines ahead of the reader of its output. */
+struct ash_error ash_restic_start_paced(struct ash_restic *p, struct ash_repository *r,
+					const char *const args[]);
 struct ash_error ash_restic_wait(struct ash_restic *p);
 void ash_restic_kill(struct ash_restic *p);
-/* Starts it and waits. If the repository is locked, removes stale locks and repeats it once. */
+/* Starts it and waits. */
 struct ash_error ash_restic_run(struct ash_restic *p, struct ash_repository *r,
 				const char *const args[]);
 /* The same without the output, with the strings of @ids appended in batches. */
@@ -55,6 +84,8 @@ struct ash_error ash_restic_for_each(struct ash_repository *r, const char *const
 /* @args, followed by up to @count strings of @more from @first on. Free only the array. */
 const char **ash_restic_arguments(const char *const args[], const json_t *more, size_t first,
 				  size_t count);
+/* Whether @p, a reader that has ended, failed on damage. An outage has the same exit code. */
+bool ash_restic_met_damage(const struct ash_restic *p);
 struct ash_error ash_restic_check_version(struct ash_repository *r);
 /*
  * A reader takes no lock, so data that a pruning moves seems to be missing. It lists the index
@@ -71,6 +102,9 @@ struct ash_file_sum {
 };
 
 typedef struct ash_error ash_file_fn(void *arg, struct ash_stream_io *io);
+
+/* Compares a file that was read whole with its @entry in a manifest. */
+struct ash_error ash_file_check_sum(const json_t *entry, uint32_t crc, uint64_t bytes);
 
 struct ash_file_receipt {
 	struct ash_file_sum sum;
@@ -93,12 +127,38 @@ struct ash_error ash_file_get(struct ash_repository *r, const struct ash_backup_
 			      const json_t *entry, struct ash_meter *meter, ash_file_fn *consume,
 			      void *arg);
 
+/* ---------------------------------------------------------------- salvage.c */
+
+/*
+ * Reads a qcow2 file as ash_qcow2_read() does, but passes the ranges of the volume whose data is
+ * damaged to @lost, and continues. Errors are those of ash_file_get().
+ */
+struct ash_error ash_file_salvage(struct ash_repository *r, const struct ash_backup_file *file,
+				  const json_t *entry, struct ash_meter *meter, uint64_t size_bytes,
+				  ash_sink_fn *sink, ash_sink_fn *lost, void *arg);
+
+/* ---------------------------------------------------------------- overwrite.c */
+
+/* Makes @volume equal to a source that passes each block at most once, in any order. */
+struct ash_overwrite {
+	ash_source_fn *read;
+	void *source;
+	struct ash_volume *volume;
+	uint64_t size_bytes;
+};
+
+/* The source of the writes that do so; the first argument is the struct ash_overwrite. */
+ash_source_fn ash_overwrite_read;
+
 /* ---------------------------------------------------------------- catalog.c */
 
 /* Takes the output of `restic snapshots --json`. */
 void ash_catalog_init(struct ash_catalog *c, json_t *listing);
 void ash_catalog_done(struct ash_catalog *c);
 struct ash_backup_file *ash_catalog_file(const struct ash_catalog *c, const char *name);
+/* Sets `needed` on the files of all chains. @broken gets the volumes with a missing link, or is
+ * NULL. */
+void ash_catalog_flag_needed(struct ash_catalog *c, struct ash_htab *broken);
 /* Derives `damaged` of backups and members from the files. */
 void ash_catalog_assess(struct ash_catalog *c);
 void ash_backup_file_name(const char *backup, uint64_t volume,
@@ -106,19 +166,15 @@ void ash_backup_file_name(const char *backup, uint64_t volume,
 
 /* ---------------------------------------------------------------- verify.c */
 
-/*
- * Reads the newest file of @volume, an entry of a future manifest. If that is damaged, verifies and
- * repairs the repository, and fails.
- */
+/* Reads the newest file of @volume, an entry of a future manifest. Errors as in ash_file_get(). */
 struct ash_error ash_file_read_back(struct ash_repository *r, json_t *volume, const char *snapshot);
+/* Whether the index has the data of every file, and the storage every pack. Reads no data. */
+struct ash_error ash_repository_is_whole(struct ash_repository *r, bool *ret_whole);
+bool ash_catalog_has_damaged_backup(const struct ash_catalog *c);
 
 /* ---------------------------------------------------------------- manifest.c */
 
-/* Errors are those of ash_file_get(). */
-struct ash_error ash_manifest_read(struct ash_repository *r, const struct ash_backup *b,
-				   json_t **ret_manifest);
-/* The volume's entry, if it has a valid size and at least one file; else NULL. */
-json_t *ash_manifest_volume(const json_t *manifest, uint64_t volume);
+void ash_manifest_set_definitions(json_t *manifest, const Pb__BackupDefinitions *definitions);
 /* An entry without files. */
 json_t *ash_manifest_new_volume(const Pb__BackupSource *source);
 

@@ -5,11 +5,9 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/base/htab.h"
 #include "common/base/pb.h"
 #include "sdc/backup/backup_int.h"
 
-#define CHAIN_MAX 1000 /* ends a cycle */
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 
 void ash_backup_file_name(const char *backup, uint64_t volume, char ret_name[ASH_BACKUP_NAME_BYTES])
@@ -39,24 +37,55 @@ static uint64_t number_tag(const json_t *tags, const char *prefix)
 	return strtoull(find_tag(tags, prefix) ?: "", NULL, 10);
 }
 
+/* Returns the rest of "N:N:N:REST", or NULL. */
+static const char *parse_numbers(const char *text, uint64_t ret_numbers[3])
+{
+	for (size_t i = 0; text && i < 3; i++) {
+		char *end;
+
+		ret_numbers[i] = strtoull(text, &end, 10);
+		text = *end == ':' ? end + 1 : NULL;
+	}
+	return text;
+}
+
 /* "ID:SIZE:INCOMPLETE:NAME" */
 static bool parse_member(const char *text, struct ash_backup_member *m)
 {
-	uint64_t numbers[3];
+	uint64_t numbers[3] = {0};
+	const char *name = parse_numbers(text, numbers);
 
-	for (size_t i = 0; i < 3; i++) {
-		char *end;
-
-		numbers[i] = strtoull(text, &end, 10);
-		if (*end != ':')
-			return false;
-		text = end + 1;
-	}
 	*m = (struct ash_backup_member){.volume = numbers[0],
 					.size_bytes = numbers[1],
 					.incomplete = numbers[2],
-					.name = text};
-	return m->volume && !ash_name_check("", text).code;
+					.name = name,
+					.tenant = ""};
+	return name && m->volume && !ash_name_check("", name).code;
+}
+
+/* "ID:VTREE:TENANT_ID:TENANT" */
+static void add_origins(struct ash_backup *b, const json_t *tags)
+{
+	struct ash_htab members = {0};
+
+	for (struct ash_backup_member *m = b->members; m < b->members + b->count; m++)
+		if (ash_htab_put(&members, m->volume, m))
+			abort();
+	for (size_t i = 0; i < json_array_size(tags); i++) {
+		uint64_t numbers[3] = {0};
+		const char *tenant =
+			parse_numbers(after(json_array_get(tags, i), "origin="), numbers);
+		struct ash_backup_member *m =
+			tenant && numbers[0] ? ash_htab_get(&members, numbers[0]) : NULL;
+
+		if (!m)
+			continue;
+		m->vtree = numbers[1];
+		m->tenant_id = numbers[2];
+		m->tenant = tenant;
+		m->tags[1] = json_string_value(json_array_get(tags, i));
+	}
+	ash_htab_done(&members);
 }
 
 static bool add_backup(struct ash_catalog *c, const struct ash_backup_file *file,
@@ -66,6 +95,7 @@ static bool add_backup(struct ash_catalog *c, const struct ash_backup_file *file
 		.manifest = *file,
 		.id = find_tag(tags, "backup=") ?: "",
 		.policy_name = find_tag(tags, "policy-name=") ?: "",
+		.system_name = find_tag(tags, "system-name=") ?: "",
 		.policy = number_tag(tags, "policy="),
 		.group = number_tag(tags, "group="),
 		.number = number_tag(tags, "number="),
@@ -77,8 +107,13 @@ static bool add_backup(struct ash_catalog *c, const struct ash_backup_file *file
 	for (size_t i = 0; valid && i < json_array_size(tags); i++) {
 		const char *member = after(json_array_get(tags, i), "member=");
 
-		valid = !member || parse_member(member, &b.members[b.count++]);
+		if (!member)
+			continue;
+		valid = parse_member(member, &b.members[b.count]);
+		b.members[b.count++].tags[0] = json_string_value(json_array_get(tags, i));
 	}
+	if (valid)
+		add_origins(&b, tags);
 	if (valid && b.count)
 		c->backups[c->count++] = b;
 	else
@@ -126,7 +161,9 @@ static int compare_backups(const void *left, const void *right)
 
 	if (order)
 		return order;
-	return a->group != b->group ? COMPARE(a->group, b->group) : COMPARE(a->number, b->number);
+	if (a->group != b->group || a->number != b->number)
+		return COMPARE(a->group, b->group) ?: COMPARE(a->number, b->number);
+	return strcmp(a->id, b->id) ?: COMPARE(b->count, a->count);
 }
 
 struct ash_backup_file *ash_catalog_file(const struct ash_catalog *c, const char *name)
@@ -138,19 +175,39 @@ struct ash_backup_file *ash_catalog_file(const struct ash_catalog *c, const char
 struct ash_backup *ash_catalog_backup(const struct ash_catalog *c, const char *id)
 {
 	for (size_t i = 0; i < c->count; i++)
-		if (!strcmp(c->backups[i].id, id))
+		if (!strcmp(c->backups[i].id, id) && !c->backups[i].superseded)
 			return &c->backups[i];
 	return NULL;
 }
 
 static bool chain_is_intact(const struct ash_catalog *c, const struct ash_backup_file *file)
 {
-	for (size_t depth = 0; file && !file->damaged && depth < CHAIN_MAX; depth++) {
+	for (size_t depth = 0; file && !file->damaged && depth < ASH_BACKUP_CHAIN_MAX; depth++) {
 		if (!*file->backing)
 			return true;
 		file = ash_catalog_file(c, file->backing);
 	}
 	return false;
+}
+
+/* Returns false if a link is missing. */
+static bool flag_chain(const struct ash_catalog *c, struct ash_backup_file *file)
+{
+	for (size_t depth = 0; file && depth < ASH_BACKUP_CHAIN_MAX; depth++) {
+		file->needed = true;
+		if (!*file->backing)
+			return true;
+		file = ash_catalog_file(c, file->backing);
+	}
+	return false;
+}
+
+void ash_catalog_flag_needed(struct ash_catalog *c, struct ash_htab *broken)
+{
+	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
+		for (struct ash_backup_member *m = b->members; m < b->members + b->count; m++)
+			if (!flag_chain(c, m->file) && broken && ash_htab_put(broken, m->volume, m))
+				abort();
 }
 
 void ash_catalog_assess(struct ash_catalog *c)
@@ -183,6 +240,8 @@ void ash_catalog_init(struct ash_catalog *c, json_t *listing)
 				ash_text_at(json_array_get(listing, i), "id"));
 	qsort(c->files, c->file_count, sizeof(*c->files), compare_files);
 	qsort(c->backups, c->count, sizeof(*c->backups), compare_backups);
+	for (size_t i = 1; i < c->count; i++)
+		c->backups[i - 1].superseded = !strcmp(c->backups[i - 1].id, c->backups[i].id);
 	ash_catalog_assess(c);
 }
 
@@ -208,6 +267,7 @@ static struct ash_error list_once(struct ash_repository *r)
 		return ash_failed(&err) ? err
 					: ash_error_make(ASH_E_STATE, "restic's list is not JSON");
 	ash_catalog_init(&r->catalog, listing);
+	ash_ledger_note_listing(&r->ledger, &r->catalog);
 	/* restic exits with 0 in both cases. */
 	skipped = strstr(p.errors, "Ignoring \"");
 	if (skipped)

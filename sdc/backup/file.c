@@ -56,6 +56,24 @@ static ssize_t summed_write(struct ash_stream_io *io, const void *data, size_t b
 	return count(s, data, s->pipe.io.write(&s->pipe.io, data, bytes));
 }
 
+static struct ash_file_sum sum_of(uint32_t crc, uint64_t bytes)
+{
+	struct ash_file_sum sum = {.bytes = bytes};
+
+	for (uint64_t length = bytes; length; length >>= 8)
+		crc = crc32_ieee(crc, &(uint8_t){(uint8_t)length}, 1);
+	snprintf(sum.cksum, sizeof(sum.cksum), "%" PRIu32 " %" PRIu64, crc, bytes);
+	return sum;
+}
+
+static struct ash_error compare_sum(const json_t *entry, const struct ash_file_sum *sum)
+{
+	if (sum->bytes == ash_number_at(entry, "bytes") &&
+	    !strcmp(sum->cksum, ash_text_at(entry, "cksum")))
+		return ash_error_ok();
+	return ash_error_make(ASH_E_INVALID, "its checksum differs from the manifest's");
+}
+
 /* If @move fails while restic runs, kills that, so that it takes no part for the whole file. */
 static struct ash_error transfer(struct ash_restic *p, int fd, struct ash_meter *meter,
 				 ash_file_fn *move, void *arg, struct ash_file_sum *ret_sum)
@@ -66,10 +84,7 @@ static struct ash_error transfer(struct ash_restic *p, int fd, struct ash_meter 
 	fcntl(fd, F_SETPIPE_SZ, PIPE_BYTES);
 	ash_stream_fd_init(&s.pipe, fd, &p->env);
 	err = move(arg, &s.io);
-	ret_sum->bytes = s.bytes;
-	for (uint64_t length = s.bytes; length; length >>= 8)
-		s.crc = crc32_ieee(s.crc, &(uint8_t){(uint8_t)length}, 1);
-	snprintf(ret_sum->cksum, sizeof(ret_sum->cksum), "%" PRIu32 " %" PRIu64, s.crc, s.bytes);
+	*ret_sum = sum_of(s.crc, s.bytes);
 	if (ash_failed(&err) && !s.closed)
 		ash_restic_kill(p);
 	return err;
@@ -81,7 +96,9 @@ static struct ash_error finish(struct ash_restic *p, const struct ash_error *err
 	struct ash_error cause =
 		p->child.pid ? ash_restic_wait(p) : ash_io_status(p->repository->env, "", 0);
 
-	return ash_failed(&cause) ? cause : *err;
+	if (ash_failed(&cause))
+		return cause;
+	return ash_failed(&p->stopped) && p->code ? p->stopped : *err;
 }
 
 static struct ash_error start_backup(struct ash_restic *p, struct ash_repository *r,
@@ -159,6 +176,13 @@ struct ash_error ash_file_put_json(struct ash_repository *r, const json_t *optio
 	return ash_failed(&err) ? err : check_stored(&p, &receipt, stored_bytes);
 }
 
+struct ash_error ash_file_check_sum(const json_t *entry, uint32_t crc, uint64_t bytes)
+{
+	const struct ash_file_sum sum = sum_of(crc, bytes);
+
+	return compare_sum(entry, &sum);
+}
+
 struct ash_error ash_file_get(struct ash_repository *r, const struct ash_backup_file *file,
 			      const json_t *entry, struct ash_meter *meter, ash_file_fn *consume,
 			      void *arg)
@@ -169,20 +193,17 @@ struct ash_error ash_file_get(struct ash_repository *r, const struct ash_backup_
 	struct ash_error err;
 
 	snprintf(path, sizeof(path), "/%s", file->name);
-	/* The cache would hide damaged metadata. */
 	err = ash_restic_start(
-		&p, r, ASH_ARGS("dump", "--no-lock", "--no-cache", file->snapshot, path), -1);
+		&p, r,
+		ASH_ARGS("dump", "--no-lock", ash_repository_fresh_cache(r), file->snapshot, path),
+		-1);
 	if (!ash_failed(&err))
 		err = transfer(&p, p.child.out, meter, consume, arg, &sum);
 	err = finish(&p, &err);
-	/* An outage has the same exit code as damage. */
-	if (p.code == ASH_RESTIC_FAILED &&
-	    !ash_restic_run(&p, r, ASH_ARGS("cat", "config", "--no-lock")).code)
+	if (ash_restic_met_damage(&p))
 		err.code = ASH_E_INVALID;
-	if (!ash_failed(&err) && entry &&
-	    (sum.bytes != ash_number_at(entry, "bytes") ||
-	     strcmp(sum.cksum, ash_text_at(entry, "cksum")) != 0))
-		err = ash_error_make(ASH_E_INVALID, "its checksum differs from the manifest's");
+	if (!ash_failed(&err) && entry)
+		err = compare_sum(entry, &sum);
 	if (err.code == ASH_E_INVALID)
 		ash_error_wrap(&err, "%s is damaged: ", file->name);
 	return err;

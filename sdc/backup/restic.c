@@ -2,7 +2,6 @@
 /* Runs restic, and turns its failures into messages. */
 #include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -13,9 +12,8 @@
 #include "common/base/clock.h"
 #include "sdc/backup/backup_int.h"
 
-#define LOCKED 11
 #define READ_MINOR_MIN 14  /* repository format 2 */
-#define WRITE_MINOR_MIN 17 /* that exit code; it stops when it loses its lock */
+#define WRITE_MINOR_MIN 17 /* it stops when it loses its lock */
 #define ERRORS_BYTES (1 << 20)
 #define BATCH 1000
 #define SECOND_NS 1000000000ULL
@@ -46,6 +44,7 @@ static struct ash_error last_error(const struct ash_repository *r, const char *e
 	const char *start = errors + strlen(errors);
 	ash_auto_free char *text = NULL;
 	json_auto_t *object = NULL;
+	bool damaged_lock;
 
 	while (start > errors && start[-1] == '\n')
 		start--;
@@ -56,12 +55,29 @@ static struct ash_error last_error(const struct ash_repository *r, const char *e
 		start = errors = ash_text_at(object, "message");
 	text = ash_xstrdup(strstr(errors, "Fatal: ") ?: strstr(errors, "unable to create lock") ?: start);
 	ash_repository_redact(r, text);
+	damaged_lock = strstr(text, "unlock --remove-all");
 	text[strcspn(text, "\n")] = '\0';
 	for (char *c = text; *c; c++)
 		if (*c < ' ' || *c > '~')
 			*c = '?';
-	return ash_error_make(ASH_E_STATE, "restic: %.300s",
-			      text + (strncmp(text, "Fatal: ", 7) ? 0 : 7));
+	return ash_error_make(
+		ASH_E_STATE, "restic: %.*s%s", damaged_lock ? 200 : 300,
+		text + (strncmp(text, "Fatal: ", 7) ? 0 : 7),
+		damaged_lock
+			? "; while nothing works in the repository, run `restic unlock --remove-all`"
+			: "");
+}
+
+/* As file systems, Ceph, MinIO and HTTP put it. */
+static bool means_full(const char *message)
+{
+	static const char *const texts[] = {"no space left", "quota exceeded", "QuotaExceeded",
+					    "minimum free", "insufficient storage"};
+
+	for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
+		if (strcasestr(message, texts[i]))
+			return true;
+	return false;
 }
 
 /* Read and written, also through sockets; 0 if the kernel does not count them. */
@@ -104,6 +120,21 @@ static void sample_activity(struct ash_restic *p)
 	p->sampled_ns = ash_clock_ns();
 }
 
+/* restic retries for 15 minutes, also where that cannot help. */
+static void note_retry(struct ash_restic *p, const struct ash_error *last)
+{
+	struct ash_repository *r = p->repository;
+
+	r->warn(r->env->arg, last->message);
+	if (means_full(last->message)) {
+		r->full = true;
+		p->stopped = *last;
+	} else if (r->work_dir && ash_repository_secrets_changed(r)) {
+		p->stopped =
+			ash_error_make(ASH_E_STATE, "the repository's secrets file has changed");
+	}
+}
+
 static bool poll_process(void *arg)
 {
 	struct ash_restic *p = arg;
@@ -118,9 +149,9 @@ static bool poll_process(void *arg)
 
 		p->warned_bytes = size;
 		if (strstr(last.message, "retrying"))
-			r->warn(r->env->arg, last.message);
+			note_retry(p, &last);
 	}
-	return r->env->cancelled && r->env->cancelled(r->env->arg);
+	return ash_failed(&p->stopped) || (r->env->cancelled && r->env->cancelled(r->env->arg));
 }
 
 void ash_restic_done(struct ash_restic *p)
@@ -138,66 +169,97 @@ static size_t count_of(const char *const args[])
 	return count;
 }
 
-struct ash_error ash_restic_start(struct ash_restic *p, struct ash_repository *r,
-				  const char *const args[], int input)
+static bool takes_lock(const struct ash_repository *r, const char *const args[])
 {
-	const struct ash_child_setup setup = {input, -1, r->settings, r->work_dir};
-	ash_auto_free const char **argv = ash_xcalloc(count_of(args) + 5, sizeof(*argv));
+	for (size_t i = 0; args[i]; i++)
+		if (!strcmp(args[i], "--no-lock"))
+			return false;
+	return r->work_dir;
+}
+
+static struct ash_error start(struct ash_restic *p, struct ash_repository *r,
+			      const char *const args[], int input, bool paced)
+{
+	const struct ash_child_setup setup = {
+		input, -1, r->settings, r->work_dir, takes_lock(r, args), paced};
+	ash_auto_free const char **argv = ash_xcalloc(count_of(args) + 6, sizeof(*argv));
+	struct ash_error err;
+	size_t count = 0;
 	char limit[48];
 
 	ash_restic_done(p);
 	*p = (struct ash_restic){
 		.repository = r, .env = {.cancelled = poll_process, .arg = p}, .code = -1};
 	snprintf(limit, sizeof(limit), "--limit-upload=%" PRIu64, r->bytes_per_s / 1024);
-	argv[0] = "restic";
-	argv[1] = "--quiet";
-	argv[2] = r->work_dir ? "--cache-dir=cache" : "--no-cache";
-	argv[3] = r->work_dir ? limit : "--no-lock";
-	memcpy(argv + 4, args, count_of(args) * sizeof(*argv));
-	return ash_child_spawn(&p->child, argv, &setup);
+	argv[count++] = "restic";
+	argv[count++] = "--quiet";
+	argv[count++] = r->work_dir ? "--cache-dir=cache" : ash_repository_fresh_cache(r);
+	argv[count++] = r->work_dir ? limit : "--no-lock";
+	if (setup.cleans_up)
+		argv[count++] = "--retry-lock=1m";
+	memcpy(argv + count, args, count_of(args) * sizeof(*argv));
+	err = ash_child_spawn(&p->child, argv, &setup);
+	if (!ash_failed(&err) && setup.cleans_up)
+		ash_lock_note_holder(r, p->child.pid, true);
+	return err;
+}
+
+struct ash_error ash_restic_start(struct ash_restic *p, struct ash_repository *r,
+				  const char *const args[], int input)
+{
+	return start(p, r, args, input, false);
+}
+
+struct ash_error ash_restic_start_paced(struct ash_restic *p, struct ash_repository *r,
+					const char *const args[])
+{
+	return start(p, r, args, -1, true);
 }
 
 struct ash_error ash_restic_wait(struct ash_restic *p)
 {
 	ash_auto_close int errors = fcntl(p->child.errors, F_DUPFD_CLOEXEC, 0);
+	pid_t pid = p->child.pid;
 	struct ash_error err;
 
 	p->code = ash_child_wait(&p->child, &p->env, &p->output);
 	p->errors = read_tail(errors);
+	if (p->child.cleans_up && !p->code && !*p->errors)
+		ash_lock_note_holder(p->repository, pid, false);
 	err = ash_io_status(p->repository->env, "", 0);
 	if (ash_failed(&err) || !p->code)
 		return err;
+	if (ash_failed(&p->stopped))
+		return p->stopped;
 	if (p->code == ASH_CHILD_NOT_FOUND)
 		return ash_error_make(ASH_E_UNSUPPORTED, "restic is not installed; " INSTALL);
 	if (p->code < 0)
 		return ash_error_make(ASH_E_STATE, "restic was killed; check the host's memory");
+	p->repository->full |= means_full(p->errors);
 	return *p->errors ? last_error(p->repository, p->errors)
 			  : ash_error_make(ASH_E_STATE, "restic failed with exit code %d", p->code);
 }
 
 void ash_restic_kill(struct ash_restic *p)
 {
-	kill(p->child.pid, SIGKILL);
+	ash_child_stop(&p->child);
 	ash_restic_wait(p);
 }
 
-static struct ash_error run_once(struct ash_restic *p, struct ash_repository *r,
-				 const char *const args[])
+struct ash_error ash_restic_run(struct ash_restic *p, struct ash_repository *r,
+				const char *const args[])
 {
 	struct ash_error err = ash_restic_start(p, r, args, -1);
 
 	return ash_failed(&err) ? err : ash_restic_wait(p);
 }
 
-struct ash_error ash_restic_run(struct ash_restic *p, struct ash_repository *r,
-				const char *const args[])
+bool ash_restic_met_damage(const struct ash_restic *p)
 {
-	struct ash_error err = run_once(p, r, args);
+	ash_auto_restic struct ash_restic probe = {0};
 
-	if (p->code != LOCKED)
-		return err;
-	err = run_once(p, r, ASH_ARGS("unlock"));
-	return ash_failed(&err) ? err : run_once(p, r, args);
+	return p->code == ASH_RESTIC_FAILED &&
+	       !ash_restic_run(&probe, p->repository, ASH_ARGS("cat", "config", "--no-lock")).code;
 }
 
 const char **ash_restic_arguments(const char *const args[], const json_t *more, size_t first,
@@ -230,7 +292,7 @@ struct ash_error ash_restic_check_version(struct ash_repository *r)
 {
 	unsigned long minor, needed = r->work_dir ? WRITE_MINOR_MIN : READ_MINOR_MIN;
 	ash_auto_restic struct ash_restic p = {0};
-	struct ash_error err = run_once(&p, r, ASH_ARGS("version"));
+	struct ash_error err = ash_restic_run(&p, r, ASH_ARGS("version", "--no-lock"));
 
 	if (ash_failed(&err) || strncmp(p.output, "restic 0.", 9) != 0)
 		return err;
@@ -244,7 +306,7 @@ struct ash_error ash_restic_check_version(struct ash_repository *r)
 
 struct ash_error ash_restic_list_index(struct ash_restic *p, struct ash_repository *r)
 {
-	return run_once(p, r, ASH_ARGS("list", "index", "--no-lock"));
+	return ash_restic_run(p, r, ASH_ARGS("list", "index", "--no-lock"));
 }
 
 /* Backups only add index files. A pruning or repair removes some before it removes any data. */
@@ -289,7 +351,7 @@ struct ash_error ash_repository_create(struct ash_repository *r)
 		return ash_error_make(
 			ASH_E_INVALID,
 			"systemd deletes this directory whenever ashlar-sdr stops; choose one outside /tmp and /var/tmp");
-	err = run_once(&p, r, ASH_ARGS("init"));
+	err = ash_restic_run(&p, r, ASH_ARGS("init"));
 	if (p.code == ASH_RESTIC_FAILED &&
 	    (strstr(p.errors, "already exists") || strstr(p.errors, "already initialized")))
 		return ash_error_ok();

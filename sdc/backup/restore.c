@@ -5,10 +5,14 @@
 #include "sdc/transfer/flatten.h"
 #include "sdc/transfer/target.h"
 
+#define BLOCK_BYTES 4096
+
 struct restore {
 	struct ash_repository *repository;
 	json_t *volume;
 	uint64_t size_bytes;
+	bool salvages;
+	struct ash_meter *meter;
 	struct ash_flattener flattener;
 };
 
@@ -17,6 +21,49 @@ static struct ash_error read_image(void *arg, struct ash_stream_io *in)
 	struct restore *r = arg;
 
 	return ash_qcow2_read(in, r->size_bytes, ash_flatten, &r->flattener);
+}
+
+static struct ash_error take_extent(void *arg, const struct ash_stream_extent *extent)
+{
+	return ash_flatten(&((struct restore *)arg)->flattener, extent);
+}
+
+/* Older files must not supply these blocks. What a newer one has replaced is no loss. */
+static struct ash_error take_loss(void *arg, const struct ash_stream_extent *extent)
+{
+	struct restore *r = arg;
+	const struct ash_bitset *decided = &r->flattener.decided;
+	uint64_t end = (extent->offset + extent->bytes) / BLOCK_BYTES;
+	uint64_t at = extent->offset / BLOCK_BYTES, done_bytes = r->meter->progress.done_bytes;
+
+	r->repository->met_damage = true;
+	while ((at = ash_bitset_find(decided, at, end, false)) < end) {
+		uint64_t first = at;
+
+		at = ash_bitset_find(decided, first, end, true);
+		ash_meter_skip(r->meter,
+			       &(struct ash_stream_extent){first * BLOCK_BYTES,
+							   (at - first) * BLOCK_BYTES, NULL});
+	}
+	r->meter->progress.done_bytes = done_bytes;
+	return take_extent(r, extent);
+}
+
+static struct ash_error read_link(struct restore *r, const json_t *entry)
+{
+	const char *name = ash_text_at(entry, "name");
+	const struct ash_backup_file *file = ash_catalog_file(&r->repository->catalog, name);
+	struct ash_error err;
+
+	if (!file)
+		err = ash_error_make(ASH_E_NOT_FOUND, "the repository lacks %.100s", name);
+	else if (r->salvages)
+		err = ash_file_salvage(r->repository, file, entry, r->meter, r->size_bytes,
+				       take_extent, take_loss, r);
+	else
+		err = ash_file_get(r->repository, file, entry, r->meter, read_image, r);
+	r->repository->met_damage |= !file || err.code == ASH_E_INVALID;
+	return err;
 }
 
 static struct ash_error read_chain(void *source, struct ash_meter *meter, ash_sink_fn *sink,
@@ -28,6 +75,7 @@ static struct ash_error read_chain(void *source, struct ash_meter *meter, ash_si
 	struct ash_error err = ash_error_ok();
 	size_t i;
 
+	r->meter = meter;
 	meter->progress.size_bytes = 0;
 	ASH_JSON_EACH(files, i, entry)
 		meter->progress.size_bytes += ash_number_at(entry, "bytes");
@@ -37,19 +85,26 @@ static struct ash_error read_chain(void *source, struct ash_meter *meter, ash_si
 							   ash_number_at(entry, "bytes"), NULL});
 	ash_flattener_init(&r->flattener, r->size_bytes, sink, arg);
 	for (i = json_array_size(files); i-- > 0 && !ash_failed(&err);) {
-		const char *name = ash_text_at(json_array_get(files, i), "name");
-		const struct ash_backup_file *file =
-			ash_catalog_file(&r->repository->catalog, name);
-
 		r->flattener.oldest = !i;
-		err = file ? ash_file_get(r->repository, file, json_array_get(files, i), meter,
-					  read_image, r)
-			   : ash_error_make(ASH_E_NOT_FOUND, "the repository lacks %.100s", name);
-		r->repository->met_damage = !file || err.code == ASH_E_INVALID;
+		err = read_link(r, json_array_get(files, i));
 	}
 	meter->progress.data_bytes = r->flattener.data_bytes;
 	ash_flattener_done(&r->flattener);
 	return err;
+}
+
+/* A chain's extents do not ascend, as the comparison of ash_target_fill() would need. */
+static void fill(struct ash_session *s, struct restore *source)
+{
+	const struct ash_session_volume *target = &s->side[ASH_SIDE_TARGET];
+	struct ash_overwrite overwrite = {read_chain, source, target->open, target->size_bytes};
+	bool has_data = s->target_is_like;
+
+	s->target_is_like = false;
+	if (has_data)
+		ash_target_fill(s, ash_overwrite_read, &overwrite);
+	else
+		ash_target_fill(s, read_chain, source);
 }
 
 static struct ash_error restore_once(struct ash_repository *r, const struct ash_backup *b,
@@ -58,7 +113,9 @@ static struct ash_error restore_once(struct ash_repository *r, const struct ash_
 {
 	json_auto_t *manifest = NULL;
 	struct ash_error err = ash_manifest_read(r, b, &manifest);
-	struct restore source = {.repository = r, .volume = ash_manifest_volume(manifest, volume)};
+	struct restore source = {.repository = r,
+				 .volume = ash_manifest_volume(manifest, volume),
+				 .salvages = target->allow_incomplete};
 	struct ash_session s;
 
 	r->met_damage = err.code == ASH_E_INVALID;
@@ -68,7 +125,7 @@ static struct ash_error restore_once(struct ash_repository *r, const struct ash_
 	ash_session_begin(&s, r->env, "restore");
 	s.incomplete = json_is_true(json_object_get(source.volume, "incomplete"));
 	ash_target_open(&s, target, source.size_bytes);
-	ash_target_fill(&s, read_chain, &source);
+	fill(&s, &source);
 	ash_target_publish(&s, target, NULL);
 	if (ash_session_ok(&s)) {
 		*ret_result = ash_session_result(&s, "");
@@ -78,14 +135,17 @@ static struct ash_error restore_once(struct ash_repository *r, const struct ash_
 }
 
 /* Leaves the catalog alone, since the caller has pointers into it. */
-static bool was_forgotten(const struct ash_repository *r, const struct ash_backup *b)
+static bool was_forgotten(const struct ash_repository *r, const struct ash_backup *b,
+			  uint64_t volume)
 {
 	struct ash_repository now = *r;
 	bool gone;
 
 	now.catalog = (struct ash_catalog){0};
-	gone = !ash_repository_list(&now).code && !ash_failed(&now.catalog.doubt) &&
-	       !ash_catalog_backup(&now.catalog, b->id);
+	gone = !ash_repository_list(&now).code && !ash_failed(&now.catalog.doubt);
+	b = ash_catalog_backup(&now.catalog, b->id);
+	for (size_t i = 0; b && i < b->count; i++)
+		gone &= b->members[i].volume != volume;
 	ash_catalog_done(&now.catalog);
 	return gone;
 }
@@ -103,7 +163,9 @@ struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_b
 		if (ash_failed(&err))
 			return err;
 		err = restore_once(r, b, volume, target, ret_result, ret_settings);
-		if (r->met_damage && was_forgotten(r, b)) {
+		if (!ash_failed(&err))
+			return err;
+		if (r->met_damage && was_forgotten(r, b, volume)) {
 			r->met_damage = false;
 			return ash_error_make(
 				ASH_E_NOT_FOUND,

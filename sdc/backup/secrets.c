@@ -13,11 +13,21 @@
 #include "common/base/clean.h"
 #include "sdc/backup/backup_int.h"
 
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define DIRECTORY "/etc/ashlar/backup"
 /* Progress lines would fill the output pipe of a backup, which is read only at its end. */
 #define NO_PROGRESS "RESTIC_PROGRESS_FPS=0.00000001"
 
-enum { REPOSITORY, PASSWORD, KEY_ID, SECRET_KEY, SESSION_TOKEN, PROXY, SECRETS_END };
+enum {
+	REPOSITORY,
+	PASSWORD,
+	KEY_ID,
+	SECRET_KEY,
+	SESSION_TOKEN,
+	PROXY,
+	SECRETS_END,
+	PASSWORD_FILE = SECRETS_END
+};
 
 /* None of these names a program. */
 static const char *const names[] = {
@@ -27,7 +37,10 @@ static const char *const names[] = {
 	[SECRET_KEY] = "AWS_SECRET_ACCESS_KEY",
 	[SESSION_TOKEN] = "AWS_SESSION_TOKEN",
 	[PROXY] = "HTTPS_PROXY",
+	[PASSWORD_FILE] = "RESTIC_PASSWORD_FILE",
 	"AWS_DEFAULT_REGION",
+	"AWS_REGION",
+	"NO_PROXY",
 	"RESTIC_CACERT",
 	"RESTIC_COMPRESSION",
 	"RESTIC_PACK_SIZE",
@@ -93,34 +106,44 @@ void ash_repository_redact(const struct ash_repository *r, char *text)
 /* NULL if a shell might read it differently: a restore without Ashlar sources the same file. */
 static const char *unquote(char *value)
 {
-	size_t length = strlen(value);
+	bool quoted = *value == '\'' || *value == '"';
+	char *end = quoted ? strchr(value + 1, *value) : value + strcspn(value, " \t");
+	const char *rest = end ? end + quoted : NULL, *special = "\r'\"\\$`;&|<>()~";
+	size_t blanks = rest ? strspn(rest, " \t") : 0;
 
-	if (*value != '\'' && *value != '"')
-		return strpbrk(value, " \t\r'\"\\$`;&|<>()~") ? NULL : value;
-	if (length < 2 || value[length - 1] != *value)
+	if (!rest || (rest[blanks] && (!blanks || rest[blanks] != '#')))
 		return NULL;
-	value[length - 1] = '\0';
-	return strpbrk(value + 1, *value == '"' ? "\"\\$`" : "'") ? NULL : value + 1;
+	if (quoted)
+		special = *value == '"' ? "\\$`" : "";
+	*end = '\0';
+	return strpbrk(value + quoted, special) ? NULL : value + quoted;
 }
 
-static bool parse_line(struct ash_repository *r, char *line)
+/* Returns what is wrong, or NULL. That never quotes the line, which may be a secret. */
+static const char *parse_line(struct ash_repository *r, char *line)
 {
-	size_t length;
-
 	line += strspn(line, " \t");
 	line += strncmp(line, "export ", 7) ? 0 : 7;
-	for (length = strlen(line); length && strchr(" \t\n", line[length - 1]);)
+	for (size_t length = strlen(line); length && strchr(" \t\r\n", line[length - 1]);)
 		line[--length] = '\0';
+	if (!*line || *line == '#')
+		return NULL;
 	for (size_t name = 0; name < NAMES; name++) {
-		const char *value =
-			assigns(line, name) ? unquote(line + strlen(names[name]) + 1) : NULL;
+		const char *value;
 
-		if (value) {
-			set(r, name, value);
-			return true;
-		}
+		if (!assigns(line, name))
+			continue;
+		value = unquote(line + strlen(names[name]) + 1);
+		if (!value)
+			return "a shell would not read this value literally; put it in single quotes";
+		if (name == PASSWORD_FILE && *value != '/')
+			return "the password's file needs an absolute path";
+		set(r, name, value);
+		return NULL;
 	}
-	return !*line || *line == '#';
+	return line[strcspn(line, "= \t")] == '='
+		       ? "this setting is not supported"
+		       : "expected NAME='VALUE' in UTF-8, without spaces around the =";
 }
 
 /* Reads what it can, so that an error is reported for the repository that it concerns. */
@@ -139,15 +162,32 @@ static struct ash_error read_file(struct ash_repository *r, const char *path)
 		err = ash_error_make(ASH_E_DENIED,
 				     "other users have access to %.200s; give it mode 640", path);
 	for (unsigned number = 1; getline(&line, &room, file) > 0; number++) {
-		if (!parse_line(r, line) && !ash_failed(&err))
-			err = ash_error_make(
-				ASH_E_INVALID,
-				"%.200s, line %u: expected NAME='VALUE' with a supported name, and a UNIX line ending",
-				path, number);
+		bool has_mark =
+			number == 1 && !strncmp(line, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK));
+		const char *flaw = parse_line(r, line + (has_mark ? strlen(BYTE_ORDER_MARK) : 0));
+
+		if (flaw && !ash_failed(&err))
+			err = ash_error_make(ASH_E_INVALID, "%.200s, line %u: %s", path, number,
+					     flaw);
 		explicit_bzero(line, room);
 	}
 	fclose(file);
 	return err;
+}
+
+static size_t length_without_slashes(const char *location)
+{
+	size_t length = strlen(location);
+
+	while (length > 1 && location[length - 1] == '/')
+		length--;
+	return length;
+}
+
+static bool same_location(const char *a, const char *b)
+{
+	return length_without_slashes(a) == length_without_slashes(b) &&
+	       !strncmp(a, b, length_without_slashes(a));
 }
 
 static struct ash_error find_file(struct ash_repository *r)
@@ -163,7 +203,7 @@ static struct ash_error find_file(struct ash_repository *r)
 	for (size_t i = 0; i < paths.gl_pathc && !found; i++) {
 		clear(r);
 		err = read_file(r, paths.gl_pathv[i]);
-		found = !strcmp(get(r, REPOSITORY), r->location);
+		found = same_location(get(r, REPOSITORY), r->location);
 		if (ash_failed(&err) && !*get(r, REPOSITORY))
 			other = err;
 	}
@@ -188,7 +228,8 @@ struct ash_error ash_repository_open(struct ash_repository *r, bool or_environme
 	if (ash_failed(&err))
 		return err;
 	err = find_file(r);
-	if (err.code == ASH_E_NOT_FOUND && or_environment && getenv(names[PASSWORD])) {
+	if (err.code == ASH_E_NOT_FOUND && or_environment &&
+	    (getenv(names[PASSWORD]) || getenv(names[PASSWORD_FILE]))) {
 		for (size_t name = 0; name < NAMES; name++) {
 			const char *value = name == REPOSITORY ? r->location : getenv(names[name]);
 
@@ -199,7 +240,8 @@ struct ash_error ash_repository_open(struct ash_repository *r, bool or_environme
 	}
 	/* Without keys, restic would ask the cloud's metadata service for some. */
 	for (size_t name = PASSWORD; name <= (*r->location == '/' ? PASSWORD : SECRET_KEY); name++)
-		if (!ash_failed(&err) && !*get(r, name))
+		if (!ash_failed(&err) && !*get(r, name) &&
+		    (name != PASSWORD || !*get(r, PASSWORD_FILE)))
 			err = ash_error_make(ASH_E_INVALID, "%s is not set for %s", names[name],
 					     r->location);
 	while (*end)
@@ -208,8 +250,21 @@ struct ash_error ash_repository_open(struct ash_repository *r, bool or_environme
 	return err;
 }
 
+bool ash_repository_secrets_changed(const struct ash_repository *r)
+{
+	struct ash_repository now = {.location = r->location};
+	bool readable = !find_file(&now).code, changed = false;
+
+	for (size_t name = 0; readable && name < NAMES; name++)
+		changed |= strcmp(get(r, name), get(&now, name)) != 0;
+	clear(&now);
+	return changed;
+}
+
 void ash_repository_close(struct ash_repository *r)
 {
 	clear(r);
+	ash_repository_drop_cache(r);
+	json_decref(r->ledger.ids);
 	ash_catalog_done(&r->catalog);
 }

@@ -8,13 +8,22 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "common/base/clean.h"
 #include "sdc/backup/backup_int.h"
 #include "sdc/backup/qcow2.h"
 
 #define INCREMENTS_MAX 30
 #define STAGGER 8 /* chains of different lengths spread a group's full backups over the runs */
+#define VOLUME_ATTEMPTS 2 /* the second follows all other volumes */
 #define UNREADABLE_RANGES_MAX 10000
 #define ADD_OPTION(options, ...) json_array_append_new(options, json_sprintf(__VA_ARGS__))
+
+/* What has become of a volume. */
+struct outcome {
+	json_t *entry; /* for the manifest; NULL unless it is stored */
+	struct ash_file_receipt receipt;
+	struct ash_error err;
+};
 
 struct store {
 	struct ash_repository *repository;
@@ -23,8 +32,10 @@ struct store {
 	struct ash_transfer_env env;
 	uint64_t size_bytes, done_bytes; /* of all volumes, and of the stored ones */
 	json_t *previous;		 /* the manifest of the base; may be NULL */
+	struct outcome *outcomes;	 /* as the run's sources */
 	/* Of the current volume. */
 	json_t *entry;
+	bool upload_failed, source_failed;
 	struct ash_volume *open[2];
 	struct ash_qcow2 image;
 	struct ash_stream_io *out;
@@ -67,27 +78,33 @@ static struct ash_error note_change(void *arg, uint64_t offset, const struct ash
 	return ash_qcow2_add(&s->image, offset, change);
 }
 
+static struct ash_error upload_status(struct store *s, int status)
+{
+	s->upload_failed |= status != 0;
+	return ash_io_status(&s->env, "upload", status);
+}
+
 static struct ash_error write_data(void *arg, const struct ash_stream_extent *extent)
 {
 	struct store *s = arg;
 
-	return ash_io_status(&s->env, "upload",
-			     ash_stream_io_put(s->out, extent->data, extent->bytes));
+	return upload_status(s, ash_stream_io_put(s->out, extent->data, extent->bytes));
 }
 
 static struct ash_error write_image(void *arg, struct ash_stream_io *out)
 {
 	struct store *s = arg;
 	struct ash_meter meter = {.env = &s->env};
-	struct ash_error err =
-		ash_io_status(&s->env, "upload", ash_qcow2_write_tables(&s->image, out));
+	struct ash_error err = upload_status(s, ash_qcow2_write_tables(&s->image, out));
 	struct ash_pump *pump = ash_pump_new_reader(s->open[0], &meter, write_data, s);
 	struct ash_stream_extent extent = {0};
 
 	s->out = out;
 	while (!ash_failed(&err) && ash_qcow2_next_data(&s->image, &extent))
 		err = ash_pump_read(pump, &extent);
-	return ash_pump_finish(pump, &err);
+	err = ash_pump_finish(pump, &err);
+	s->source_failed = ash_failed(&err) && !s->upload_failed;
+	return err;
 }
 
 /* The files that an increment would build on, or NULL if the volume needs a full backup. */
@@ -124,7 +141,8 @@ static json_t *options_for(const struct store *s, const char *name)
 	return options;
 }
 
-static struct ash_error store_volume(struct store *s, const Pb__BackupSource *source, json_t *chain)
+static struct ash_error store_file(struct store *s, const Pb__BackupSource *source, json_t *chain,
+				   struct ash_file_receipt *receipt)
 {
 	const char *backing =
 		chain ? ash_text_at(json_array_get(chain, json_array_size(chain) - 1), "name")
@@ -134,7 +152,6 @@ static struct ash_error store_volume(struct store *s, const Pb__BackupSource *so
 	const struct ash_delta delta = {s->open[0], s->open[1], source->size, 0};
 	json_t *files = json_object_get(s->entry, "files");
 	char name[ASH_BACKUP_NAME_BYTES];
-	struct ash_file_receipt receipt = {0};
 	json_auto_t *options = NULL;
 
 	ash_backup_file_name(s->result.id, source->volume, name);
@@ -147,19 +164,90 @@ static struct ash_error store_volume(struct store *s, const Pb__BackupSource *so
 	ash_qcow2_init(&s->image, source->size, backing);
 	if (!ash_failed(&err))
 		err = ash_delta_walk(&delta, &s->env, note_change, s);
+	s->source_failed = ash_failed(&err);
+	s->upload_failed = false;
 	if (!ash_failed(&err))
-		err = ash_file_put(s->repository, options, write_image, s, &receipt,
+		err = ash_file_put(s->repository, options, write_image, s, receipt,
 				   &s->result.stored_bytes);
 	ash_qcow2_done(&s->image);
-	json_array_append_new(files,
-			      json_pack("{s:s, s:I, s:s}", "name", name, "bytes",
-					(json_int_t)receipt.sum.bytes, "cksum", receipt.sum.cksum));
-	/* restic reuses stored data without reading it, so the file may have inherited damage. */
-	if (!ash_failed(&err) && receipt.reused)
-		err = ash_file_read_back(s->repository, s->entry, receipt.snapshot);
-	s->done_bytes += source->size;
-	if (ash_failed(&err))
-		ash_error_wrap(&err, "volume \"%s\": ", source->name);
+	json_array_append_new(files, json_pack("{s:s, s:I, s:s}", "name", name, "bytes",
+					       (json_int_t)receipt->sum.bytes, "cksum",
+					       receipt->sum.cksum));
+	return err;
+}
+
+/* Fails if the repository does. A volume that cannot be read only gets an error as its outcome. */
+static struct ash_error store_volume(struct store *s, size_t index)
+{
+	const Pb__BackupSource *source = s->request->job->run->sources[index];
+	struct outcome *o = &s->outcomes[index];
+
+	s->entry = ash_manifest_new_volume(source);
+	if (!s->entry)
+		return ash_error_make(ASH_E_INTERNAL, "cannot describe volume \"%s\"",
+				      source->name);
+	o->err = store_file(s, source, usable_chain(s, source, index), &o->receipt);
+	if (!ash_failed(&o->err)) {
+		o->entry = s->entry;
+		s->done_bytes += source->size;
+		return o->err;
+	}
+	json_decref(s->entry);
+	if (s->source_failed)
+		return ash_io_status(&s->env, "", 0);
+	ash_error_wrap(&o->err, "volume \"%s\": ", source->name);
+	return o->err;
+}
+
+/*
+ * restic reuses stored data without reading it, so a file may have inherited damage. And whoever
+ * breaks restic's lock may have pruned new data before a file named it.
+ */
+static struct ash_error confirm_data(struct store *s)
+{
+	struct ash_repository *r = s->repository;
+	bool whole = false, damaged = false, is_retry = *s->request->job->tickets->error;
+	struct ash_error
+		err = ash_repository_is_whole(r, &whole),
+		verdict = ash_error_make(
+			ASH_E_STATE,
+			"the new backup has damaged data; check the storage, and if that lasts, see `ashlar backup-target repair --help`");
+
+	for (size_t i = 0; i < s->request->job->run->n_sources && !ash_failed(&err); i++) {
+		struct outcome *o = &s->outcomes[i];
+
+		if (o->entry && (o->receipt.reused || !whole))
+			err = ash_file_read_back(r, o->entry, o->receipt.snapshot);
+		if (err.code != ASH_E_INVALID)
+			continue;
+		json_decref(o->entry);
+		*o = (struct outcome){.err = verdict};
+		damaged = true;
+		err = ash_error_ok();
+	}
+	if (ash_failed(&err) || !damaged)
+		return err;
+	/* A rebuilt index may be all that it takes, so only a retry leaves those volumes out. */
+	if (!is_retry || !whole || !ash_catalog_has_damaged_backup(&r->catalog))
+		err = ash_repository_examine(r);
+	return ash_failed(&err) || is_retry ? err : verdict;
+}
+
+static struct ash_error report_omissions(const struct store *s)
+{
+	const Pb__BackupRun *run = s->request->job->run;
+	struct ash_error err = s->outcomes[0].err;
+	size_t stored = 0;
+
+	for (size_t i = 0; i < run->n_sources; i++)
+		if (s->outcomes[i].entry)
+			stored++;
+		else
+			s->request->omit(s->repository->env->arg, run->sources[i]->volume,
+					 s->outcomes[i].err.message);
+	if (stored)
+		return ash_error_ok();
+	ash_error_wrap(&err, "volume \"%s\": ", run->sources[0]->name);
 	return err;
 }
 
@@ -168,18 +256,40 @@ static bool is_of_job(const struct ash_backup *b, const struct ash_backup_reques
 	return b->policy == request->job->policy && !strcmp(b->manifest.system, request->system);
 }
 
-static struct ash_error store_manifest(struct store *s, json_t *volumes)
+static json_t *stored_volumes(const struct store *s)
+{
+	json_t *volumes = json_array();
+
+	for (size_t i = 0; i < s->request->job->run->n_sources; i++)
+		if (s->outcomes[i].entry)
+			json_array_append(volumes, s->outcomes[i].entry);
+	return volumes;
+}
+
+static void add_member(json_t *options, const Pb__BackupSource *source, const json_t *entry)
+{
+	ADD_OPTION(options, "--tag=member=%" PRIu64 ":%" PRIu64 ":%d:%s", source->volume,
+		   source->size, json_is_true(json_object_get(entry, "incomplete")), source->name);
+	if (source->vtree)
+		ADD_OPTION(options, "--tag=origin=%" PRIu64 ":%" PRIu64 ":%" PRIu64 ":%s",
+			   source->volume, source->vtree, source->tenant_id, source->tenant);
+}
+
+static struct ash_error store_manifest(struct store *s)
 {
 	const struct ash_catalog *c = &s->repository->catalog;
 	const Pb__BackupJob *job = s->request->job;
-	json_auto_t *manifest = json_pack(
-		"{s:i, s:s, s:s, s:s, s:s, s:I, s:O}", "format", ASH_BACKUP_FORMAT, "id",
-		s->result.id, "system", s->request->system, "system_name", s->request->system_name,
-		"policy", job->name, "unix_s", (json_int_t)job->run->unix_s, "volumes", volumes);
+	json_auto_t *manifest =
+		json_pack("{s:i, s:s, s:s, s:s, s:s, s:I, s:o}", "format", ASH_BACKUP_FORMAT, "id",
+			  s->result.id, "system", s->request->system, "system_name",
+			  s->request->system_name, "policy", job->name, "unix_s",
+			  (json_int_t)job->run->unix_s, "volumes", stored_volumes(s));
 	char name[ASH_BACKUP_NAME_BYTES];
 	json_auto_t *options = NULL;
 	uint64_t number = 0;
 
+	if (job->run->definitions)
+		ash_manifest_set_definitions(manifest, job->run->definitions);
 	for (size_t i = 0; i < c->count; i++)
 		if (is_of_job(&c->backups[i], s->request))
 			number = MAX(number, c->backups[i].number + 1);
@@ -189,14 +299,10 @@ static struct ash_error store_manifest(struct store *s, json_t *volumes)
 		   job->name);
 	ADD_OPTION(options, "--tag=group=%" PRIu64 ",number=%" PRIu64 ",time=%" PRIu64,
 		   job->run->group, number, job->run->unix_s);
-	for (size_t i = 0; i < job->run->n_sources; i++) {
-		const Pb__BackupSource *source = job->run->sources[i];
-		const json_t *incomplete =
-			json_object_get(json_array_get(volumes, i), "incomplete");
-
-		ADD_OPTION(options, "--tag=member=%" PRIu64 ":%" PRIu64 ":%d:%s", source->volume,
-			   source->size, json_is_true(incomplete), source->name);
-	}
+	ADD_OPTION(options, "--tag=system-name=%s", s->request->system_name);
+	for (size_t i = 0; i < job->run->n_sources; i++)
+		if (s->outcomes[i].entry)
+			add_member(options, job->run->sources[i], s->outcomes[i].entry);
 	return ash_file_put_json(s->repository, options, manifest, &s->result.stored_bytes);
 }
 
@@ -222,14 +328,14 @@ static struct ash_error prepare(struct store *s)
 	const Pb__BackupJob *job = s->request->job;
 	const struct ash_backup *base = ash_catalog_backup(&r->catalog, job->backup);
 	ash_auto_restic struct ash_restic p = {0};
-	struct ash_error err = ash_restic_run(&p, r, ASH_ARGS("unlock"));
+	struct ash_error err = ash_error_ok();
 	json_auto_t *probe = NULL;
 
 	for (size_t i = 0; i < job->run->n_sources; i++)
 		s->size_bytes += job->run->sources[i]->size;
-	if (!ash_failed(&err) && base && !base->manifest.damaged)
+	if (base && !base->manifest.damaged)
 		err = ash_manifest_read(r, base, &s->previous);
-	else if (!ash_failed(&err) && r->catalog.count)
+	else if (r->catalog.count)
 		err = ash_manifest_read(r, &r->catalog.backups[r->catalog.count - 1], &probe);
 	/* restic's cache hides a damaged index from the backup, but nobody could restore that. */
 	if (err.code == ASH_E_INVALID)
@@ -239,22 +345,26 @@ static struct ash_error prepare(struct store *s)
 
 static struct ash_error store_group(struct store *s)
 {
-	const Pb__BackupRun *run = s->request->job->run;
-	json_auto_t *volumes = json_array();
+	size_t count = s->request->job->run->n_sources;
 	struct ash_error err = prepare(s);
 
-	for (size_t i = 0; i < run->n_sources && !ash_failed(&err); i++) {
-		s->entry = ash_manifest_new_volume(run->sources[i]);
-		if (json_array_append_new(volumes, s->entry))
-			return ash_error_make(ASH_E_INTERNAL, "cannot describe volume \"%s\"",
-					      run->sources[i]->name);
-		err = store_volume(s, run->sources[i], usable_chain(s, run->sources[i], i));
-	}
+	s->outcomes = ash_xcalloc(count, sizeof(*s->outcomes));
+	for (int attempt = 0; attempt < VOLUME_ATTEMPTS; attempt++)
+		for (size_t i = 0; i < count && !ash_failed(&err); i++)
+			if (!s->outcomes[i].entry)
+				err = store_volume(s, i);
+	if (!ash_failed(&err))
+		err = confirm_data(s);
+	if (!ash_failed(&err))
+		err = report_omissions(s);
 	if (!ash_failed(&err))
 		err = s->request->confirm(s->repository->env->arg);
 	if (!ash_failed(&err))
-		err = store_manifest(s, volumes);
-	return ash_failed(&err) ? err : ash_repository_list(s->repository);
+		err = store_manifest(s);
+	if (ash_failed(&err))
+		return err;
+	ash_ledger_add(&s->repository->ledger, s->result.id);
+	return ash_repository_list(s->repository);
 }
 
 static struct ash_backup *find_stored(const struct ash_catalog *c,
@@ -264,7 +374,7 @@ static struct ash_backup *find_stored(const struct ash_catalog *c,
 
 	for (struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
 		if (is_of_job(b, request) && b->group == run->group && b->unix_s == run->unix_s &&
-		    !b->damaged)
+		    !b->damaged && !b->superseded)
 			return b;
 	return NULL;
 }
@@ -284,6 +394,9 @@ struct ash_error ash_backup_store(struct ash_repository *r,
 	if (!find_stored(&r->catalog, request))
 		err = store_group(&s);
 	json_decref(s.previous);
+	for (size_t i = 0; s.outcomes && i < request->job->run->n_sources; i++)
+		json_decref(s.outcomes[i].entry);
+	free(s.outcomes);
 	if (ash_failed(&err))
 		return err;
 	stored = find_stored(&r->catalog, request);

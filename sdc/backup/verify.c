@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: MIT
-/* Finds damaged backups, and keeps new ones from building on them. */
+/* Finds and flags damaged backups. A failed read may have passed, so only a repair deletes data. */
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "sdc/backup/backup_int.h"
 #include "sdc/backup/qcow2.h"
@@ -82,7 +81,7 @@ static bool has_damaged_file(const struct ash_catalog *c)
 	return false;
 }
 
-static bool has_damaged_backup(const struct ash_catalog *c)
+bool ash_catalog_has_damaged_backup(const struct ash_catalog *c)
 {
 	for (size_t i = 0; i < c->count; i++)
 		if (c->backups[i].damaged)
@@ -138,7 +137,7 @@ struct ash_error ash_repository_verify(struct ash_repository *r)
 
 		if (!ash_failed(&err))
 			err = verify_remaining(r);
-		if (ash_failed(&err) || !has_damaged_backup(&r->catalog) ||
+		if (ash_failed(&err) || !ash_catalog_has_damaged_backup(&r->catalog) ||
 		    (relisted && failed_reads(&r->catalog) == confirmed))
 			return err;
 		err = relist(r, ash_restic_index_was_rewritten(&index));
@@ -161,41 +160,76 @@ static struct ash_error mark(struct ash_repository *r, bool damaged)
 		r, ASH_ARGS("tag", damaged ? "--add=damaged" : "--remove=damaged"), ids);
 }
 
-/* restic salvages what it can of each pack, and leaves a copy in the working directory. */
+/* restic salvages what it can, and leaves a copy of the pack, which it never overwrites. */
 static struct ash_error repair_pack(struct ash_repository *r, const char *text)
 {
 	ash_auto_restic struct ash_restic p = {0};
-	char id[ASH_RESTIC_ID_LENGTH + 1], copy[PATH_MAX];
-	struct ash_error err;
+	char id[ASH_RESTIC_ID_LENGTH + 1], copy[PATH_MAX], earlier[PATH_MAX + 16];
 
 	snprintf(id, sizeof(id), "%.*s", ASH_RESTIC_ID_LENGTH, text);
 	snprintf(copy, sizeof(copy), "%s/pack-%s", r->work_dir, id);
-	unlink(copy);
-	err = ash_restic_run(&p, r, ASH_ARGS("repair", "packs", id));
-	unlink(copy);
-	return err;
+	snprintf(earlier, sizeof(earlier), "%s.earlier", copy);
+	rename(copy, earlier);
+	return ash_restic_run(&p, r, ASH_ARGS("repair", "packs", id));
 }
 
 /* Errors in the repository are a result of the check, not its failure. */
 static struct ash_error run_check(struct ash_restic *p, struct ash_repository *r,
-				  const char *option)
+				  const char *const args[])
 {
-	struct ash_error err = ash_restic_run(p, r, ASH_ARGS("check", option));
+	struct ash_error err = ash_restic_run(p, r, args);
 
 	return p->code == ASH_RESTIC_FAILED && strstr(p->errors, "repository contains errors")
 		       ? ash_error_ok()
 		       : err;
 }
 
-/* Afterwards the index has only readable blobs, so a new backup uploads the others again. */
-static struct ash_error drop_damaged_data(struct ash_repository *r)
+struct ash_error ash_repository_is_whole(struct ash_repository *r, bool *ret_whole)
 {
 	ash_auto_restic struct ash_restic p = {0};
-	struct ash_error err = ash_restic_run(&p, r, ASH_ARGS("repair", "index", "--no-cache"));
+	struct ash_error err = run_check(&p, r, ASH_ARGS("check", "--no-lock", "--with-cache"));
+
+	*ret_whole = !p.code;
+	return err;
+}
+
+/* The index is derived from the packs, which stay, so a later rebuild corrects a mistaken one. */
+static struct ash_error rebuild_index(struct ash_repository *r)
+{
+	ash_auto_restic struct ash_restic p = {0};
+
+	return ash_restic_run(&p, r, ASH_ARGS("repair", "index", "--no-cache"));
+}
+
+struct ash_error ash_repository_examine(struct ash_repository *r)
+{
+	ash_auto_restic struct ash_restic p = {0};
+	struct ash_error err = run_check(&p, r, ASH_ARGS("check", "--no-lock"));
+	struct ash_error rebuilt = !ash_failed(&err) && p.code ? rebuild_index(r) : ash_error_ok();
+
+	if (!ash_failed(&err))
+		err = ash_repository_verify(r);
+	if (!ash_failed(&err))
+		err = mark(r, true);
+	if (!ash_failed(&err))
+		err = mark(r, false);
+	if (ash_failed(&err))
+		return err;
+	if (!ash_failed(&rebuilt) || !has_damaged_file(&r->catalog))
+		return r->catalog.doubt;
+	ash_error_wrap(&rebuilt, "the index is damaged, and its rebuild failed: ");
+	return rebuilt;
+}
+
+/* Afterwards the index has only readable blobs, so a new backup uploads the others again. */
+struct ash_error ash_repository_repair(struct ash_repository *r)
+{
+	ash_auto_restic struct ash_restic p = {0};
+	struct ash_error err = rebuild_index(r);
 	const char *at;
 
 	if (!ash_failed(&err))
-		err = run_check(&p, r, "--read-data");
+		err = run_check(&p, r, ASH_ARGS("check", "--read-data"));
 	at = ash_failed(&err) ? NULL : strstr(p.errors, REPAIR_ADVICE);
 	at = at ? at + strlen(REPAIR_ADVICE) : "";
 	while (!ash_failed(&err) && *at == ' ' &&
@@ -203,26 +237,7 @@ static struct ash_error drop_damaged_data(struct ash_repository *r)
 		err = repair_pack(r, at + 1);
 		at += 1 + ASH_RESTIC_ID_LENGTH;
 	}
-	return err;
-}
-
-static struct ash_error repair(struct ash_repository *r, bool has_errors)
-{
-	struct ash_error err = mark(r, true);
-
-	if (!ash_failed(&err))
-		err = mark(r, false);
-	if (!ash_failed(&err) && (has_errors || has_damaged_file(&r->catalog)))
-		err = drop_damaged_data(r);
-	if (!ash_failed(&err))
-		return r->catalog.doubt;
-	ash_error_wrap(&err, "the repository is damaged, and its repair failed: ");
-	return err;
-}
-
-struct ash_error ash_repository_repair(struct ash_repository *r)
-{
-	return repair(r, false);
+	return ash_failed(&err) ? err : ash_repository_examine(r);
 }
 
 struct ash_error ash_file_read_back(struct ash_repository *r, json_t *volume, const char *snapshot)
@@ -231,18 +246,8 @@ struct ash_error ash_file_read_back(struct ash_repository *r, json_t *volume, co
 	const json_t *entry = json_array_get(files, json_array_size(files) - 1);
 	const struct ash_backup_file file = {.name = ash_text_at(entry, "name"),
 					     .snapshot = snapshot};
-	struct ash_error err = ash_file_get(r, &file, entry, NULL, parse_image, volume);
 
-	if (err.code != ASH_E_INVALID)
-		return err;
-	err = ash_repository_verify(r);
-	if (!ash_failed(&err))
-		err = repair(r, true);
-	if (ash_failed(&err))
-		return err;
-	return ash_error_make(
-		ASH_E_STATE,
-		"the new backup has damaged data, which is now removed from the repository; check the storage, and run the backup again");
+	return ash_file_get(r, &file, entry, NULL, parse_image, volume);
 }
 
 struct ash_error ash_repository_check(struct ash_repository *r, uint64_t turn)
@@ -253,10 +258,10 @@ struct ash_error ash_repository_check(struct ash_repository *r, uint64_t turn)
 
 	snprintf(subset, sizeof(subset), "--read-data-subset=%" PRIu64 "/%d",
 		 turn % ASH_BACKUP_CHECK_PARTS + 1, ASH_BACKUP_CHECK_PARTS);
-	err = run_check(&p, r, subset);
-	/* A later backup may have uploaded what a marked file lacked. */
+	err = run_check(&p, r, ASH_ARGS("check", subset));
+	/* A marked file may be readable again, or a later backup may have uploaded what it lacked.
+	 */
 	if (ash_failed(&err) || (!p.code && !has_damaged_file(&r->catalog)))
 		return err;
-	err = ash_repository_verify(r);
-	return ash_failed(&err) ? err : repair(r, p.code);
+	return ash_repository_examine(r);
 }

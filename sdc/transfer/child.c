@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -16,6 +17,8 @@
 #define CANNOT_RUN 126
 #define READ_BYTES 65536
 #define LINE_BYTES 4096
+#define CLEANUP_MS 2000
+#define POLL_MS 10
 
 static _Noreturn void execute(const char *const argv[], const struct ash_child_setup *setup,
 			      int fds[CHILD_FDS], pid_t parent)
@@ -39,13 +42,21 @@ struct ash_error ash_child_start(struct ash_child *c, const char *const argv[], 
 	return ash_child_spawn(c, argv, &(struct ash_child_setup){.input = -1, .passed = passed});
 }
 
+/* A pipe in packet mode takes one write per page. */
+static int open_output(int ends[2], bool paced)
+{
+	if (pipe2(ends, O_CLOEXEC | (paced ? O_DIRECT : 0)))
+		return -1;
+	return paced && fcntl(ends[0], F_SETPIPE_SZ, 1) < 0 ? -1 : 0;
+}
+
 struct ash_error ash_child_spawn(struct ash_child *c, const char *const argv[],
 				 const struct ash_child_setup *setup)
 {
 	ash_auto_close int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	int errors = memfd_create("errors", MFD_CLOEXEC), out[2] = {-1, -1};
 	pid_t parent = getpid();
-	pid_t pid = null < 0 || errors < 0 || pipe2(out, O_CLOEXEC) ? -1 : fork();
+	pid_t pid = null < 0 || errors < 0 || open_output(out, setup->paced) ? -1 : fork();
 	int cause = errno;
 
 	if (!pid)
@@ -59,8 +70,24 @@ struct ash_error ash_child_spawn(struct ash_child *c, const char *const argv[],
 		ash_clean_close(&errors);
 		return ash_error_make(ASH_E_STATE, "cannot start %s: %s", argv[0], strerror(cause));
 	}
-	*c = (struct ash_child){.pid = pid, .out = out[0], .errors = errors};
+	*c = (struct ash_child){
+		.pid = pid, .out = out[0], .errors = errors, .cleans_up = setup->cleans_up};
 	return ash_error_ok();
+}
+
+static bool has_ended(pid_t pid)
+{
+	siginfo_t info = {0};
+
+	return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) || info.si_pid;
+}
+
+void ash_child_stop(const struct ash_child *c)
+{
+	if (c->cleans_up && !kill(c->pid, SIGINT))
+		for (int ms = 0; ms < CLEANUP_MS && !has_ended(c->pid); ms += POLL_MS)
+			poll(NULL, 0, POLL_MS);
+	kill(c->pid, SIGKILL);
 }
 
 static void read_complaint(struct ash_child *c)
@@ -94,7 +121,7 @@ void ash_child_read_lines(struct ash_child *c, const struct ash_transfer_env *en
 			length = 0;
 		}
 	if (got < 0)
-		kill(c->pid, SIGKILL);
+		ash_child_stop(c);
 	ash_stream_fd_done(&out);
 }
 
@@ -114,7 +141,7 @@ int ash_child_wait(struct ash_child *c, const struct ash_transfer_env *env, char
 	} while (got > 0);
 	text[length] = '\0';
 	if (got < 0)
-		kill(c->pid, SIGKILL);
+		ash_child_stop(c);
 	while (waitpid(c->pid, &status, 0) < 0 && errno == EINTR)
 		continue;
 	read_complaint(c);

@@ -48,9 +48,7 @@ static bool is_due(const Pb__BackupTarget *t, Pb__BackupWork kind, uint64_t unix
 	if (kind == ASH_WORK(CHECK))
 		return ash_backup_age_s(tickets->done_unix_s ?: t->setup->done_unix_s, unix_s) >=
 		       (t->check_interval_s ?: ASH_BACKUP_CHECK_INTERVAL_S);
-	/* restic refuses to prune while data is missing, and a restore would have to start again.
-	 */
-	if (kind == ASH_WORK(PRUNE) && (t->damaged_count || t->n_holds))
+	if (kind == ASH_WORK(PRUNE) && ash_backup_check_prunable(t).code)
 		return false;
 	return tickets->wanted > tickets->done;
 }

@@ -15,6 +15,7 @@
 
 #define SLOTS 2
 #define SETUP_MS 60000	  /* restic would retry an unreachable server for 15 minutes */
+#define OUTAGE_MS 10000	  /* longer than a failover */
 #define WARNING_MS 120000 /* longer than restic's pause between retries */
 
 struct worker {
@@ -36,6 +37,15 @@ static bool is_obsolete(const struct sdr_daemon *d, const struct sdr_task *task)
 		return true;
 	job = ASH_PB_FIND(d->backups, jobs, policy, task->backup.work.policy);
 	return task->backup.run && (!job || !job->run || job->run->id != task->backup.run);
+}
+
+/* The caller holds the lock. */
+static bool is_unavailable(const struct sdr_daemon *d, uint64_t reader)
+{
+	for (size_t i = 0; i < d->info->n_unavailable_readers; i++)
+		if (d->info->unavailable_readers[i] == reader)
+			return true;
+	return false;
 }
 
 /* ---------------------------------------------------------------- callbacks */
@@ -84,6 +94,11 @@ static struct ash_error open_readers(void *arg, const uint64_t ids[2],
 	struct ash_error err = ash_error_ok();
 
 	sdr_task_close(task);
+	pthread_mutex_lock(&task->daemon->lock);
+	task->backup.reader = ids[0];
+	if (is_unavailable(task->daemon, ids[0]))
+		err = ash_error_make(ASH_E_STATE, "its pool has unavailable PGs");
+	pthread_mutex_unlock(&task->daemon->lock);
 	for (size_t i = 0; i < 2 && ids[i] && !ash_failed(&err); i++)
 		err = sdr_task_open(task, i, ids[i], true);
 	memcpy(ret_open, task->open, sizeof(task->open));
@@ -106,13 +121,63 @@ static struct ash_error confirm(void *arg)
 	return valid ? ash_error_ok() : ash_error_make(ASH_E_STALE, "interrupted");
 }
 
+static void omit(void *arg, uint64_t volume, const char *why)
+{
+	Pb__BackupVolume v = PB__BACKUP_VOLUME__INIT;
+	ash_auto_free char *text = ash_xstrdup(why);
+	struct worker *w = arg;
+
+	if (!w->info->backup_ledger)
+		return;
+	sdr_make_printable(text);
+	v.volume = volume;
+	v.error = text;
+	w->step.omitted =
+		ash_xrealloc(w->step.omitted, (w->step.n_omitted + 1) * sizeof(*w->step.omitted));
+	w->step.omitted[w->step.n_omitted++] = ash_pb_clone(&v);
+}
+
 /* ---------------------------------------------------------------- the task */
+
+static struct ash_error send_step(struct worker *w, Pb__SdrOp op, Pb__BackupStep *step,
+				  uint64_t *ret_id)
+{
+	Pb__CmdSdr c = PB__CMD_SDR__INIT;
+
+	c.op = op;
+	c.backup = step;
+	return sdr_daemon_command_for_id(w->task->daemon, &c, ret_id);
+}
+
+/* The MDM learns of a removal first, so that an interruption does not make it look like a loss. */
+static struct ash_error release(struct worker *w, const json_t *ids)
+{
+	ash_auto_free char **list = ash_xcalloc(json_array_size(ids) + 1, sizeof(*list));
+	Pb__BackupStep step = PB__BACKUP_STEP__INIT;
+	struct ash_error err = ash_error_ok();
+	uint64_t ignored;
+
+	step.target = w->step.target;
+	step.released = list;
+	for (; step.n_released < json_array_size(ids); step.n_released++)
+		list[step.n_released] =
+			(char *)json_string_value(json_array_get(ids, step.n_released));
+	if (step.n_released && w->info->backup_ledger)
+		err = send_step(w, PB__SDR_OP__SDR_BACKUP_RELEASE, &step, &ignored);
+	for (size_t i = 0; i < step.n_released && !ash_failed(&err); i++)
+		ash_ledger_release(&w->repository.ledger, list[i]);
+	return err;
+}
 
 static struct ash_error back_up(struct worker *w)
 {
 	const struct ash_backup_request request = {
-		ASH_PB_FIND(w->state, jobs, policy, w->step.policy), w->system,
-		w->info->system_name, open_readers, confirm};
+		ASH_PB_FIND(w->state, jobs, policy, w->step.policy),
+		w->system,
+		w->info->system_name,
+		open_readers,
+		confirm,
+		omit};
 	struct ash_error err = ash_backup_store(&w->repository, &request, &w->result);
 
 	sdr_task_close(w->task);
@@ -122,7 +187,7 @@ static struct ash_error back_up(struct worker *w)
 }
 
 /* Uses the newest holds, since a restore may have begun during the listing. */
-static void select_expired(struct worker *w, Pb__BackupTarget t)
+static void select_expired(struct worker *w, Pb__BackupTarget t, const Pb__Backups *retention)
 {
 	struct sdr_daemon *d = w->task->daemon;
 	Pb__BackupTarget *newest;
@@ -134,23 +199,79 @@ static void select_expired(struct worker *w, Pb__BackupTarget t)
 		t.holds = newest->holds;
 		t.n_holds = newest->n_holds;
 	}
-	ash_catalog_select_expired(&w->repository.catalog, w->system, w->state, &t);
+	ash_catalog_select_expired(&w->repository.catalog, w->system, retention, &t);
 	ash_pb_free(newest);
+}
+
+static bool is_listed(const struct ash_catalog *c, const char *deletion)
+{
+	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
+		for (size_t i = 0; i < b->count; i++)
+			if (ash_deletion_matches(deletion, b, &b->members[i]))
+				return true;
+	return false;
+}
+
+/* Sorts the deletions that name nothing listed into missing backups, for @ids, and unknown ones. */
+static void note_deletions(struct worker *w, const Pb__BackupTarget *t, json_t *ids)
+{
+	const struct ash_repository *r = &w->repository;
+
+	w->step.deletions = t->deletions;
+	w->step.n_deletions = t->n_deletions;
+	w->step.not_found = ash_xcalloc(t->n_deletions + 1, sizeof(*w->step.not_found));
+	for (size_t i = 0; i < t->n_deletions; i++) {
+		if (is_listed(&r->catalog, t->deletions[i]))
+			continue;
+		if (json_object_get(r->ledger.ids, t->deletions[i]))
+			json_array_append_new(ids, json_string(t->deletions[i]));
+		else
+			w->step.not_found[w->step.n_not_found++] = t->deletions[i];
+	}
+}
+
+static struct ash_error forget_and_measure(struct worker *w)
+{
+	struct ash_repository *r = &w->repository;
+	uint64_t before = w->info->backup_ledger ? ash_repository_needed_bytes(r) : 0;
+	size_t listed = json_array_size(r->catalog.listing);
+	struct ash_error err = ash_repository_expire(r, w->system);
+
+	w->step.needed_bytes = before;
+	if (ash_failed(&err) || !before || json_array_size(r->catalog.listing) == listed)
+		return err;
+	w->step.needed_bytes = ash_repository_needed_bytes(r);
+	w->step.released_bytes = before - MIN(w->step.needed_bytes, before);
+	return err;
 }
 
 /* The confirmation follows the listing, so that has no unfinished files of a successor. */
 static struct ash_error expire(struct worker *w, const Pb__BackupTarget *t)
 {
-	struct ash_error err = confirm(w);
+	json_auto_t *missing = ash_ledger_missing(&w->repository), *ids = json_array();
+	const struct ash_catalog *c = &w->repository.catalog;
+	struct ash_error err = ash_failed(&c->doubt) ? c->doubt : confirm(w);
 
-	w->step.deletions = t->deletions;
-	w->step.n_deletions = t->n_deletions;
-	w->step.not_found = ash_xcalloc(t->n_deletions + 1, sizeof(*w->step.not_found));
-	for (size_t i = 0; i < t->n_deletions; i++)
-		if (!ash_catalog_backup(&w->repository.catalog, t->deletions[i]))
-			w->step.not_found[w->step.n_not_found++] = t->deletions[i];
-	select_expired(w, *t);
-	return ash_failed(&err) ? err : ash_repository_expire(&w->repository, w->system);
+	note_deletions(w, t, ids);
+	select_expired(w, *t, json_array_size(missing) ? NULL : w->state);
+	for (size_t i = 0; i < c->count; i++)
+		if (c->backups[i].expired)
+			json_array_append_new(ids, json_string(c->backups[i].id));
+	if (!ash_failed(&err))
+		err = release(w, ids);
+	return ash_failed(&err) ? err : forget_and_measure(w);
+}
+
+/* Gives up only the backups that the administrator was shown, and that are still missing. */
+static struct ash_error repair(struct worker *w, const Pb__BackupTarget *t)
+{
+	struct ash_error err = ash_repository_repair(&w->repository);
+	json_auto_t *ids = json_array();
+
+	for (size_t i = 0; i < t->n_missing; i++)
+		if (!ash_catalog_backup(&w->repository.catalog, t->missing[i]))
+			json_array_append_new(ids, json_string(t->missing[i]));
+	return ash_failed(&err) ? err : release(w, ids);
 }
 
 static struct ash_error work_in(struct worker *w, const Pb__BackupTarget *t)
@@ -170,6 +291,8 @@ static struct ash_error work_in(struct worker *w, const Pb__BackupTarget *t)
 		return ash_error_make(ASH_E_STATE, "the repository does not answer: %.400s",
 				      *w->task->backup.warning ? w->task->backup.warning
 							       : "timed out");
+	if (!ash_failed(&err) && w->step.work != ASH_WORK(SETUP))
+		err = ash_repository_unlock(r);
 	if (ash_failed(&err))
 		return err;
 	switch (w->step.work) {
@@ -178,8 +301,11 @@ static struct ash_error work_in(struct worker *w, const Pb__BackupTarget *t)
 	case ASH_WORK(EXPIRY):
 		return expire(w, t);
 	case ASH_WORK(VERIFICATION):
-		err = ash_repository_verify(r);
-		return ash_failed(&err) ? err : ash_repository_repair(r);
+		/* A repair is not retried, since the storage may no longer be as it was confirmed.
+		 */
+		return t->repair > MAX(t->verification->done, t->verification->failed)
+			       ? repair(w, t)
+			       : ash_repository_examine(r);
 	case ASH_WORK(CHECK):
 		return ash_repository_check(r, t->check->successes);
 	case ASH_WORK(PRUNE):
@@ -187,15 +313,6 @@ static struct ash_error work_in(struct worker *w, const Pb__BackupTarget *t)
 	default:
 		return err;
 	}
-}
-
-static struct ash_error send_step(struct worker *w, Pb__SdrOp op, uint64_t *ret_id)
-{
-	Pb__CmdSdr c = PB__CMD_SDR__INIT;
-
-	c.op = op;
-	c.backup = &w->step;
-	return sdr_daemon_command_for_id(w->task->daemon, &c, ret_id);
 }
 
 /* Returns whether the work has succeeded, and the MDM knows it. */
@@ -215,6 +332,8 @@ static bool perform(struct worker *w, const Pb__BackupTarget *t)
 						.bytes_per_s = t->bytes_per_s,
 						.warn = warn,
 						.active = active};
+	if (w->info->backup_ledger)
+		ash_ledger_open(&w->repository.ledger, w->system, t);
 	err = work_in(w, t);
 	if (ash_failed(&err)) {
 		ash_error_wrap(&err, "on %s: ", w->task->daemon->name);
@@ -223,13 +342,20 @@ static bool perform(struct worker *w, const Pb__BackupTarget *t)
 	ash_log(ash_failed(&err) ? ASH_LOG_WARN : ASH_LOG_NOTICE,
 		"event=backup_work target=%s work=%s result=\"%s\"", t->name,
 		ash_backup_work_name(w->step.work), ash_failed(&err) ? err.message : "done");
-	if (w->repository.catalog.listing)
+	if (w->repository.catalog.listing) {
 		w->step.summary =
 			ash_catalog_summary(&w->repository.catalog, w->system, w->state, t->id);
+		ash_ledger_summarize(&w->repository, t, w->step.summary);
+	}
+	w->step.full = w->repository.full && w->info->backup_ledger;
 	w->step.error = err.message;
-	reported = !w->task->cancelled && !send_step(w, PB__SDR_OP__SDR_BACKUP_END, &ignored).code;
+	reported = !w->task->cancelled &&
+		   !send_step(w, PB__SDR_OP__SDR_BACKUP_END, &w->step, &ignored).code;
 	ash_pb_free(w->step.summary);
 	free(w->step.not_found);
+	for (size_t i = 0; i < w->step.n_omitted; i++)
+		ash_pb_free(w->step.omitted[i]);
+	free(w->step.omitted);
 	ash_repository_close(&w->repository);
 	return reported && !ash_failed(&err);
 }
@@ -241,7 +367,7 @@ static void begin(struct worker *w)
 	uint64_t run = 0;
 
 	if (w->step.work == ASH_WORK(BACKUP) &&
-	    (send_step(w, PB__SDR_OP__SDR_BACKUP_BEGIN, &run).code || !run))
+	    (send_step(w, PB__SDR_OP__SDR_BACKUP_BEGIN, &w->step, &run).code || !run))
 		return;
 	pthread_mutex_lock(&d->lock);
 	w->task->backup.run = run;
@@ -283,6 +409,17 @@ static const struct sdr_task *task_of(struct sdr_daemon *d, uint64_t target)
 	return NULL;
 }
 
+/* Reads would wait for the pool, and with them all other work in the target. */
+static void end_blocked_reads(const struct sdr_daemon *d, const struct sdr_task *task)
+{
+	if (!is_unavailable(d, task->backup.reader) ||
+	    ash_clock_ns() < task->progress_ns + OUTAGE_MS * SDR_MS)
+		return;
+	for (size_t i = 0; i < 2; i++)
+		if (task->open[i])
+			ash_abort(task->open[i]);
+}
+
 void sdr_backups_supervise(struct sdr_daemon *d)
 {
 	struct sdr_task model = {.kind = SDR_TASK_BACKUP, .run = run_task};
@@ -292,6 +429,8 @@ void sdr_backups_supervise(struct sdr_daemon *d)
 	SDR_EACH_TASK(d, task)
 	if (task->kind == SDR_TASK_BACKUP && is_obsolete(d, task))
 		sdr_task_cancel(task);
+	else if (task->kind == SDR_TASK_BACKUP)
+		end_blocked_reads(d, task);
 	for (size_t i = 0; d->backups && i < d->backups->n_targets; i++) {
 		const Pb__BackupTarget *t = d->backups->targets[i];
 

@@ -60,7 +60,8 @@ struct sdr_task {
 	struct ash_volume *open[2];
 	struct {
 		struct sdr_backup_work work;
-		uint64_t run; /* BackupRun.id, once the daemon's state has it */
+		uint64_t run;	 /* BackupRun.id, once the daemon's state has it */
+		uint64_t reader; /* the volume that is open */
 		char warning[ASH_ERROR_TEXT];
 		uint64_t warned_ns;
 		_Atomic uint64_t active_ns; /* when restic last did any work */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "common/map/backups/backup.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -52,6 +53,27 @@ bool ash_backup_is_held(const Pb__BackupTarget *target, const char *id)
 	return false;
 }
 
+void ash_backup_deletion(const Pb__CmdVolumeBackup *c, char ret_text[ASH_BACKUP_DELETION_BYTES])
+{
+	bool whole = c->op == ASH_BACKUP_OP(DELETE);
+
+	snprintf(ret_text, ASH_BACKUP_DELETION_BYTES, "%s%s%s", c->backup, whole ? "" : "/",
+		 whole ? "" : c->name);
+}
+
+struct ash_error ash_backup_check_prunable(const Pb__BackupTarget *target)
+{
+	if (target->damaged_count || target->missing_count)
+		return ash_error_make(
+			ASH_E_STATE,
+			"no space is freed while a backup is damaged or missing; see `ashlar status`");
+	if (target->n_holds)
+		return ash_error_make(ASH_E_IN_USE,
+				      "no space is freed while backup %s is being restored",
+				      target->holds[0]->backup);
+	return ash_error_ok();
+}
+
 Pb__BackupTickets *ash_backup_tickets(const Pb__BackupTarget *target, Pb__BackupWork work)
 {
 	Pb__BackupTickets *all[] = {target->setup, target->expiry, target->verification,
@@ -89,8 +111,15 @@ static bool target_outcome(const Pb__BackupTarget *target, Pb__BackupWork work, 
 		*ret_err = ash_error_make(ASH_E_NOT_FOUND, "the backup target was deleted");
 		return true;
 	}
-	if (!outcome(ash_backup_tickets(target, work), ticket, ret_err))
-		return false;
+	if (!outcome(ash_backup_tickets(target, work), ticket, ret_err)) {
+		*ret_err = work == ASH_WORK(PRUNE) ? ash_backup_check_prunable(target)
+						   : ash_error_ok();
+		return ash_failed(ret_err);
+	}
+	if (!ash_failed(ret_err) && work == ASH_WORK(VERIFICATION) && target->missing_count)
+		*ret_err = ash_error_make(
+			ASH_E_STATE, "the repository has lost %u backup%s; see `ashlar status`",
+			ASH_PLURAL((unsigned)target->missing_count));
 	if (!ash_failed(ret_err) && work == ASH_WORK(VERIFICATION) && target->damaged_count)
 		*ret_err = ash_error_make(
 			ASH_E_STATE,

@@ -4,6 +4,7 @@
 #define ASHLAR_COMMON_MAP_BACKUP_H
 
 #include "common/base/err.h"
+#include "common/base/name.h"
 #include "common/map/replication/replication.h"
 #include "proto/mgmt/admin.pb-c.h"
 
@@ -18,6 +19,7 @@
 #define ASH_BACKUP_CHECKS_PER_PRUNE 7
 #define ASH_BACKUP_DAMAGED_MAX 256 /* that the MDM lists by id */
 #define ASH_BACKUP_ID_BYTES sizeof("20260101T000000Z-0123abcd")
+#define ASH_BACKUP_DELETION_BYTES (ASH_BACKUP_ID_BYTES + 1 + ASH_NAME_MAX)
 
 /* Accepts an absolute path or an S3 URL. The error does not repeat the text, which may be secret.
  */
@@ -25,6 +27,10 @@ struct ash_error ash_backup_check_repository(const char *repository);
 bool ash_backup_is_id(const char *text);
 /* A restore is reading the backup. */
 bool ash_backup_is_held(const Pb__BackupTarget *target, const char *id);
+/* The entry of BackupTarget.deletions that the valid command @c adds. */
+void ash_backup_deletion(const Pb__CmdVolumeBackup *c, char ret_text[ASH_BACKUP_DELETION_BYTES]);
+/* Fails while a pruning could delete needed data, or would make a restore start again. */
+struct ash_error ash_backup_check_prunable(const Pb__BackupTarget *target);
 /* NULL for WORK_BACKUP, whose tickets are a job's. */
 Pb__BackupTickets *ash_backup_tickets(const Pb__BackupTarget *target, Pb__BackupWork work);
 const char *ash_backup_work_name(Pb__BackupWork work);
@@ -40,6 +46,11 @@ struct ash_backup_goal {
 /* The state of the request @ticket. @subject is a target, or for WORK_BACKUP a policy. */
 struct ash_backup_goal ash_backup_goal(const Pb__QueryReply *q, Pb__BackupWork work,
 				       uint64_t subject, uint64_t ticket);
+
+static inline bool ash_backup_op_needs_ledger(Pb__BackupOp op)
+{
+	return op >= ASH_BACKUP_OP(PRUNE) && op <= ASH_BACKUP_OP(CANCEL);
+}
 
 static inline bool ash_policy_changes_backups(const Pb__CmdSnapshotPolicy *c)
 {

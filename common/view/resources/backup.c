@@ -3,6 +3,7 @@
 #include "common/view/views.h"
 
 ASH_GET_NUMBER(failing, Pb__BackupTarget, *o->error != '\0');
+ASH_GET_NUMBER(used_bytes, Pb__BackupTarget, o->needed_bytes + o->garbage_bytes);
 
 /* clang-format off */
 #define LAST(name, work, help) \
@@ -31,6 +32,14 @@ static const struct ash_attr fields[] = {
 	 .stored = "damaged_count", ASH_GAUGE("damaged_backups", NULL)},
 	{"damaged_backups", ASH_ATTR_TEXT, "IDs of the newest of those", .flags = ASH_ATTR_LIST,
 	 .max_items = ASH_BACKUP_DAMAGED_MAX, .stored = "damaged"},
+	{"missing_count", ASH_ATTR_NUMBER, "Backups that have disappeared without an expiry or a deletion",
+	 .stored = "missing_count", ASH_GAUGE("missing_backups", NULL)},
+	{"missing_backups", ASH_ATTR_TEXT, "IDs of the first of those", .flags = ASH_ATTR_LIST,
+	 .max_items = ASH_BACKUP_DAMAGED_MAX, .stored = "missing"},
+	{"used_bytes", ASH_ATTR_NUMBER, "Space of the backups, and of expired ones that are not pruned yet",
+	 ASH_UNIT_BYTES, .get = used_bytes, ASH_GAUGE("used_bytes", NULL)},
+	{"reclaimable_bytes", ASH_ATTR_NUMBER, "The part that a pruning would free", ASH_UNIT_BYTES,
+	 .stored = "garbage_bytes"},
 	{LAST("checked", "check", "End of the last scheduled check")},
 	{LAST("verified", "verification", "End of the last requested verification")},
 	{LAST("pruned", "prune", "When the space of expired backups was last freed")},

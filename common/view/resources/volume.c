@@ -152,7 +152,7 @@ static const struct ash_attr fields[] = {
 	{ASH_FIGURE("throttled_percent", ASH_UNIT_PERCENT, "throttled_percent",
 		    "Its recent requests that waited for a limit")},
 	{"backup_state", ASH_ATTR_CHOICE, "Null unless its policy has a backup target",
-	 .flags = ASH_ATTR_NULLABLE, .choices = "pending|ok|overdue|incomplete|damaged",
+	 .flags = ASH_ATTR_NULLABLE, .choices = "pending|ok|overdue|incomplete|damaged|failed",
 	 .reported = "backup.state"},
 	{"last_backup", ASH_ATTR_TEXT, "ID of its last good backup", .flags = ASH_ATTR_NULLABLE,
 	 .reported = "backup.backup"},

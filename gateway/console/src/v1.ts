@@ -357,6 +357,9 @@ export interface BackupTarget {
   progress: BackupProgress | null;
   backup_count: number;
   damaged_backups: string[];
+  missing_backups: string[];
+  used_bytes: number;
+  reclaimable_bytes: number;
   checked_unix_s: number | null;
 }
 
@@ -591,7 +594,7 @@ export interface Volume {
   locked: boolean;
   secure_until_unix_s: number | null;
   snapshot_policy_id: string | null;
-  backup_state: "pending" | "ok" | "overdue" | "incomplete" | "damaged" | null;
+  backup_state: "pending" | "ok" | "overdue" | "incomplete" | "damaged" | "failed" | null;
   last_backup_unix_s: number | null;
   created_by_policy_id: string | null;
   publication_protocol: "iscsi" | "nvme-tcp" | null;

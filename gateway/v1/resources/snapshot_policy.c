@@ -45,6 +45,9 @@ static const struct v1_action actions[] = {
 		    .input = "volume_backup.full"}),
 	 "volume_backup.op=BACKUP_RUN volume_backup.policy=$id", ASH_GATE_BACKUPS,
 	 .finish = v1_name_backup_run, .id = "backUpSnapshotPolicy"},
+	{"cancel-backup", "Cancel its running or queued backup", NULL,
+	 "volume_backup.op=BACKUP_CANCEL volume_backup.policy=$id", ASH_GATE_BACKUP_LEDGER,
+	 .id = "cancelBackup"},
 	{0},
 };
 

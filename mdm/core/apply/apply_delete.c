@@ -113,7 +113,7 @@ static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume 
 	mdm_cut_abandon_for(st, vol->id, "a member was deleted");
 	mdm_backups_remove_volume(st, vol, true);
 	if (vol->source_policy)
-		mdm_policy_remove_source(st, vol, false);
+		mdm_policy_lose_source(st, vol);
 	if (!purge && !vol->owner && mdm_pool(st, vol->pool)->undelete_s) {
 		mdm_layer_ensure(st, vol);
 		retained = retain(st, ash_pb_clone(vol));

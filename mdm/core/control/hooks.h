@@ -19,6 +19,8 @@ void servers_report(struct mdm_service *svc, Pb__QueryReply *q);
 /* ---------------------------------------------------------------- backups */
 
 void backups_tick(struct mdm_service *svc, uint64_t unix_s);
+/* Whether the next round of its policy goes without @vol, which would make it fail. */
+bool backups_omit(const struct mdm_state *st, const Pb__Volume *vol);
 /* The snapshots for a requested backup could not be taken. */
 void backups_missed(struct mdm_service *svc, uint64_t policy, const char *error);
 /* Adds the targets and jobs to @q. */

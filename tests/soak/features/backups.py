@@ -29,6 +29,8 @@ def back_up_and_restore(soak):
     for row, source in zip(soak.query("backup", "list")["backups"], (first, second), strict=True):
         image = restore_without_ashlar(secrets_file(soak.cluster, target.name), row, soak.dir / NAME)
         soak.expect(image.read_bytes() == source.data, "data", f"backup {row['backup']} differs from {source.name}")
+    soak.ashlar("backup", "delete", soak.query("backup", "list")["backups"][0]["backup"], "--volume", NAME)
+    soak.ashlar("backup-target", "prune", NAME)
     soak.ashlar("backup", "restore", NAME, "--as", target.name, "--pool", "pool1")
     soak.ashlar("backup-target", "delete", NAME)
     soak.model.volumes.append(target)

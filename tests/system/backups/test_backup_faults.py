@@ -1,18 +1,17 @@
 # SPDX-License-Identifier: MIT
 """Interruptions and damage: no listed backup is incomplete, and the next one needs no operator."""
-import contextlib
 import json
 import os
 import pathlib
 import re
 import signal
-import subprocess
 
 import pytest
 
-from lib.backups import (PASSWORD, SMALL, TEMPLATE, add_policy, add_target, allow, back_up, listed,
+from lib.backups import (PASSWORD, SMALL, TEMPLATE, add_target, allow, back_up, listed,
                          restore_without_ashlar, restored, secrets_file, shell, wait_listed, wait_no_warnings,
                          wait_pruned, wait_warning, warnings)
+from lib.backup_faults import PHASES, add_volume, flip_bit, in_background, resume, share_lock_holders
 from lib.ceph import S3_KEYS, s3_server
 from lib.clock import restart_with_clock
 from lib.env import RESTIC_DIR
@@ -20,60 +19,6 @@ from lib.replication import BLOCK, active_daemon, restore, write
 from lib.rot import places, rot
 from lib.snapshots import MIB, attached, contents, refused
 from lib.wait import wait_until
-
-# Runs the real restic. Before the command that matches the file "phase", or after it, it stops itself once.
-WRAPPER = """#!/bin/sh
-PATH=/usr/bin:/bin
-echo "$*" >>{home}/commands
-pause() {{
-    case "$*" in $(cat {home}/phase 2>/dev/null)) rm {home}/phase; echo $$ >{home}/pid; kill -STOP $$ ;; esac
-}}
-pause before "$@"
-grep -qs ^after {home}/phase || exec {restic} "$@"
-{restic} "$@" || exit
-pause after "$@"
-"""
-PHASES = {"listing": "before*snapshots*", "upload": "before*backup*.qcow2*", "manifest": "before*backup*manifest*",
-          "commit": "after*backup*manifest*", "expiry": "after*forget*", "pruning": "before*prune*"}
-
-
-class Restic:
-    def __init__(self, home):
-        self.home = home
-        home.mkdir()
-        (home / "restic").write_text(WRAPPER.format(home=home, restic=f"{RESTIC_DIR}/restic"))
-        (home / "restic").chmod(0o755)
-
-    def arm(self, phase):
-        (self.home / "pid").write_text("")
-        (self.home / "phase").write_text(PHASES.get(phase, phase))
-
-    def stopped(self):
-        pid = int(wait_until("restic to reach the phase", 60, (self.home / "pid").read_text))
-        wait_until("it to stop", 10, lambda: "T (stopped)" in pathlib.Path(f"/proc/{pid}/status").read_text())
-        return pid
-
-
-@pytest.fixture
-def restic(tmp_path, monkeypatch):
-    monkeypatch.setenv("PATH", f"{tmp_path}/bin:{os.environ['PATH']}")
-    return Restic(tmp_path / "bin")
-
-
-def add_volume(c, size=4 * MIB, **policy):
-    c.ashlar("volume", "create", "v", "--size", size)
-    write(c, "v", (0, data := os.urandom(size)))
-    add_policy(c, "v", **policy)
-    return data
-
-
-def in_background(c, *args):
-    return subprocess.Popen([f"{c.bin}/ashlar", *args], env=c.env)
-
-
-def resume(pid):
-    with contextlib.suppress(ProcessLookupError):  # a daemon without a lease kills it
-        os.kill(pid, signal.SIGCONT)
 
 
 def last_backup(c):
@@ -117,6 +62,7 @@ def interrupt_each_phase(c, restic, fault):
 @pytest.mark.parametrize("victim", ["restic", "daemon", "leader"])
 def test_a_kill_in_each_phase(restic, make_cluster, victim):
     c = make_cluster(*SMALL, "--sdr", "2", "--mdm", "3" if victim == "leader" else "1")
+    share_lock_holders(c)
     add_target(c)
     add_volume(c, keep=2)
 
@@ -160,13 +106,6 @@ def test_s3_and_a_kill_of_its_server_in_each_phase(isolated, restic, make_cluste
         assert image.read_bytes() == contents(c, "v")
 
 
-def flip_bit(pack):
-    data = bytearray(pack.read_bytes())
-    data[1000] ^= 1
-    pack.unlink()
-    pack.write_bytes(data)
-
-
 @pytest.mark.parametrize("damage", [pytest.param(flip_bit, marks=pytest.mark.ci),
                                     pytest.param(os.unlink, marks=pytest.mark.full)])
 def test_verify_names_the_damaged_backups(make_cluster, damage):
@@ -182,9 +121,12 @@ def test_verify_names_the_damaged_backups(make_cluster, damage):
         assert [backup for backup in (good, *bad) if backup in said] == bad
     assert [row["state"] for row in listed(c)] == ["ok", "damaged", "damaged"]
     assert "BACKUP_DAMAGED" in warnings(c) and last_backup(c) == good
+    if damage is flip_bit:
+        assert "backup-target repair" in refused(c, "backup", "run", "p")
+        assert "damaged backups" in refused(c, "backup-target", "repair", "t")
     back_up(c)  # of the same data, which restic must not find in the damaged pack
-    assert listed(c)[-1]["kind"] == "full" and restored(c, "v") == data
-    assert c.ashlar("backup", "verify") == {"verified": 4}
+    assert listed(c)[3]["kind"] == "full" and restored(c, "v") == data
+    assert c.ashlar("backup", "verify") == {"verified": len(listed(c))}
     wait_no_warnings(c)
 
 
@@ -207,6 +149,8 @@ def test_a_backup_does_not_inherit_damage(restic, make_cluster, kind, damage):
         damage(pack)
     restic.arm("manifest")  # of the retry
     assert "damaged data" in refused(c, "backup", "run", "p", *["--full"] * (kind == "requested"))
+    if damage is flip_bit:
+        refused(c, "backup-target", "repair", "t")
     pid = restic.stopped()
     assert {row["backup"] for row in listed(c)} == old
     resume(pid)
@@ -283,6 +227,7 @@ def test_the_scheduled_check_finds_damage(make_cluster):
     flip_bit(max(repository.glob("data/*/*"), key=os.path.getsize))
     c.ashlar("backup-target", "set", "t", "--check-every", "1s")
     wait_until("the damage to be found", 60, lambda: c.messages("BACKUP_DAMAGED"))
+    refused(c, "backup-target", "repair", "t")
     back_up(c)
     assert restored(c, "v") == data
 

@@ -6,8 +6,8 @@ import tarfile
 
 import pytest
 
-from lib.backups import (PASSWORD, SMALL, add_policy, add_target, allow, back_up, make_repository, wait_warning,
-                         warnings)
+from lib.backups import (PASSWORD, SMALL, add_policy, add_target, allow, back_up, make_repository, secrets_file,
+                         wait_warning, warnings)
 from lib.gateway import Api, metric
 from lib.native_api import Native, problem
 from lib.replication import active_daemon
@@ -33,7 +33,9 @@ def test_only_what_the_host_allows_becomes_a_target(make_cluster, tmp_path):
     allow(c, place).chmod(0o644)
     assert "mode 640" in refusal(place)
     allow(c, place, RESTIC_PASSWORD_COMMAND="true")
-    assert "line 3" in refusal(place)
+    assert "line 3: this setting is not supported" in refusal(place)
+    allow(c, place).write_text(f"RESTIC_REPOSITORY={place}\nRESTIC_PASSWORD=two words\n")
+    assert "line 2: a shell would not" in refusal(place) and "words" not in refusal(place)
     allow(c, place, RESTIC_PASSWORD="")
     assert "RESTIC_PASSWORD is not set" in refusal(place)
     allow(c, s3, AWS_ACCESS_KEY_ID="dummy")
@@ -44,6 +46,17 @@ def test_only_what_the_host_allows_becomes_a_target(make_cluster, tmp_path):
     allow(c, place)
     assert "keep a copy" in c.run("backup-target", "create", "t", "--repository", place).stderr
     assert (place / "config").exists() and c.ashlar("backup-target", "show", "t")["state"] == "ready"
+
+
+def test_the_secrets_file_is_read_as_editors_save_it(make_cluster, tmp_path):
+    c = make_cluster(*SMALL)
+    repository = make_repository(c)
+    (tmp_path / "password").write_text(f"{PASSWORD}\n")
+    for password in f"RESTIC_PASSWORD='{PASSWORD}'  # it's long", f"RESTIC_PASSWORD_FILE={tmp_path}/password":
+        lines = f"\ufeffRESTIC_REPOSITORY={repository}/ # NFS", "", password, 'AWS_REGION="a#b"', "export NO_PROXY=x"
+        secrets_file(c).write_bytes("\r\n".join(lines).encode())
+        c.ashlar("backup-target", "create", "t", "--repository", repository)
+        c.ashlar("backup-target", "delete", "t")
 
 
 def test_a_missing_or_old_restic_is_reported_at_creation(make_cluster, tmp_path, monkeypatch):

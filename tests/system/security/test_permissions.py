@@ -62,6 +62,7 @@ ALLOWED = {
     "/sdc_common": FRONTEND,
     "/peer.*": ADMIN | SECURITY,
     "/volume_backup.run /volume_backup.verify /volume_backup.hold /volume_backup.suspect": FRONTEND,
+    "/volume_backup.cancel": FRONTEND,
     "/volume_backup.*": ADMIN,
     "/replication.* /floating_portal": FRONTEND,
     "sdr_report sdr.*": {"sdr"},

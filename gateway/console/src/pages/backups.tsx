@@ -11,7 +11,7 @@ import { confirm, remove } from "./common-prompts";
 
 export function lastBackup({ backup_state: state, last_backup_unix_s: time }: v1.Volume) {
   if (!state) return null;
-  const flaw = state === "overdue" ? "; overdue" : `; the newest is ${state}`;
+  const flaw = state === "overdue" ? "; overdue" : `; the newest ${state === "failed" ? "has" : "is"} ${state}`;
   return (time ? dateTime(time * 1000) : "None") + (state === "ok" || state === "pending" ? "" : flaw);
 }
 
@@ -29,9 +29,17 @@ const backUp = ({ id, name }: v1.SnapshotPolicy) =>
     act(SNAPSHOT_POLICY, id, "back-up"),
   );
 
+const cancel = ({ id, name }: v1.SnapshotPolicy) =>
+  confirm(`Cancel the backup of ${name}?`, "Cancel backup", "It counts as failed. The next round starts another.", () =>
+    act(SNAPSHOT_POLICY, id, "cancel-backup"),
+  );
+
 export const backupActions = (cluster: Cluster, policy: v1.SnapshotPolicy) => [
   cluster.backup_targets.length > 0 && action("Backups", "frontend", () => editBackups(cluster, policy)),
   byId(cluster.backup_targets, policy.backup_target_id) && action("Back up now", "frontend", () => backUp(policy)),
+  hasFeature(cluster, "backup-ledger") &&
+    byId(cluster.backup_targets, policy.backup_target_id)?.progress &&
+    action("Cancel backup", "frontend", () => cancel(policy)),
 ];
 
 export function BackupsOfPolicy({ cluster, policy }: { cluster: Cluster; policy: v1.SnapshotPolicy }) {
@@ -45,11 +53,17 @@ const verify = ({ id, name }: v1.BackupTarget) =>
     act(BACKUP_TARGET, id, "verify"),
   );
 
+const prune = ({ id, name, reclaimable_bytes: reclaimable }: v1.BackupTarget) =>
+  confirm(`Prune ${name}?`, "Prune", `This frees about ${bytes(reclaimable)} of expired and deleted backups.`, () =>
+    act(BACKUP_TARGET, id, "prune"),
+  );
+
 function Target({ target }: { target: v1.BackupTarget }) {
-  const { progress, damaged_backups: damaged } = target;
+  const { progress, damaged_backups: damaged, missing_backups: missing } = target;
   const position = progress?.size_bytes ? `, ${bytes(progress.done_bytes)} of ${bytes(progress.size_bytes)}` : "";
   const actions = [
     action("Verify", "frontend", () => verify(target)),
+    target.reclaimable_bytes > 0 && action("Prune", "administer", () => prune(target)),
     action("Edit", "administer", () => settings(BACKUP_TARGET, target.id, { title: `Edit ${target.name}` })),
     action("Remove", "administer", () => remove(BACKUP_TARGET, target, "The repository and its backups stay.")),
   ];
@@ -60,11 +74,13 @@ function Target({ target }: { target: v1.BackupTarget }) {
     >
       <p class="muted">
         {target.repository}: {plural(target.backup_count, "backup")}.
+        {target.used_bytes > 0 && ` ${bytes(target.used_bytes)} used.`}
         {target.checked_unix_s && ` Checked ${dateTime(target.checked_unix_s * 1000)}.`}
         {progress && ` Running: ${progress.work}${position}.`}
       </p>
       <Alert message={target.error} />
       <Alert message={damaged.length ? `Damaged: ${damaged.join(", ")}` : null} />
+      <Alert message={missing.length ? `Missing: ${missing.join(", ")}` : null} />
     </Item>
   );
 }

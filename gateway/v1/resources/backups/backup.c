@@ -53,6 +53,7 @@ OPERATION(v1_backup_setup, "backup-setup", "backup-target", SETUP);
 OPERATION(v1_backup_run, "backup", "snapshot-policy", BACKUP);
 OPERATION(v1_backup_verify, "backup-verify", "backup-target", VERIFICATION);
 OPERATION(v1_backup_deletion, "backup-deletion", "backup-target", EXPIRY);
+OPERATION(v1_backup_pruning, "backup-pruning", "backup-target", PRUNE);
 
 static bool name_setup(struct v1_call *c)
 {
@@ -74,6 +75,11 @@ static bool name_deletion(struct v1_call *c)
 	return name_ticket(c, &v1_backup_deletion);
 }
 
+static bool name_pruning(struct v1_call *c)
+{
+	return name_ticket(c, &v1_backup_pruning);
+}
+
 bool v1_name_backup_run(struct v1_call *c)
 {
 	return name_ticket(c, &v1_backup_run);
@@ -89,6 +95,10 @@ static const struct v1_action actions[] = {
 	 ASH_ATTRS({"backup", ASH_ATTR_TEXT, "Its ID", .flags = ASH_ATTR_REQUIRED, .min = 1,
 		    .max = ASH_BACKUP_ID_BYTES - 1, .input = "volume_backup.backup"}),
 	 REQUEST("DELETE"), .finish = name_deletion, .id = "deleteBackup"},
+	{"prune", "Free the space of expired and deleted backups", NULL, REQUEST("PRUNE"),
+	 .finish = name_pruning, .feature = ASH_GATE_BACKUP_LEDGER},
+	{"repair", "Delete the data that cannot be read, give up the missing backups, and verify", NULL,
+	 REQUEST("REPAIR"), .finish = name_verification, .feature = ASH_GATE_BACKUP_LEDGER},
 	{0},
 };
 

@@ -7,7 +7,7 @@
 
 extern const struct v1_resource v1_backup_target;
 extern const struct v1_operation v1_backup_setup, v1_backup_run, v1_backup_verify,
-	v1_backup_deletion;
+	v1_backup_deletion, v1_backup_pruning;
 
 /* For v1_action.finish of a snapshot policy. */
 bool v1_name_backup_run(struct v1_call *c);

@@ -137,15 +137,33 @@ void mdm_backups_remove_volume(struct mdm_state *st, const Pb__Volume *vol, bool
 		MDM_LIST_DROP(job, volumes, v);
 }
 
+/* Precedes the snapshots of a round, each of which clears its volume's error. */
+static void note_obstacles(const struct mdm_state *st, Pb__BackupJob *job)
+{
+	for (size_t i = 0; i < job->n_volumes; i++) {
+		const Pb__Volume *vol = mdm_volume(st, job->volumes[i]->volume);
+		struct ash_error obstacle =
+			vol ? mdm_check_snapshot_source(st, vol) : ash_error_ok();
+
+		if (ash_failed(&obstacle))
+			mdm_set_string(&job->volumes[i]->error, obstacle.message);
+	}
+}
+
 void mdm_backups_note_snapshot(struct mdm_state *st, const Pb__Volume *snap)
 {
 	Pb__BackupJob *job = mdm_backup_job(st, snap->policy);
+	Pb__BackupVolume *v;
 
 	if (!job)
 		return;
 	mdm_backups_touch(st);
+	if (job->group != snap->group && mdm_has_backup_ledger(st))
+		note_obstacles(st, job);
 	job->group = snap->group;
-	track(st, job, mdm_volume(st, snap->parent))->snapshot = snap->id;
+	v = track(st, job, mdm_volume(st, snap->parent));
+	v->snapshot = snap->id;
+	mdm_set_string(&v->error, "");
 }
 
 /* A group's id is that of its cut, so a higher one than the ticket has every earlier write. */

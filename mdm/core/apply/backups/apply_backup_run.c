@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* The steps of a backup: it begins with hidden copies of the snapshots, and ends with an outcome.
  */
+#include <sys/param.h>
+
 #include "mdm/core/apply/backups/backups.h"
 
 static void drop_reader(struct mdm_state *st, uint64_t id)
@@ -43,7 +45,38 @@ static const Pb__Volume *unmodified(const struct mdm_state *st, uint64_t id, uin
 	return snap && snap->group == group && !snap->modified ? snap : NULL;
 }
 
-static void add_source(struct mdm_state *st, Pb__BackupJob *job, const Pb__BackupVolume *v)
+static void define_class(const struct mdm_state *st, Pb__BackupDefinitions *d, uint64_t id)
+{
+	const Pb__ServiceClass *class = id ? mdm_class(st, id) : NULL;
+
+	if (class && !ASH_PB_FIND(d, classes, id, id))
+		MDM_LIST_ADD(d, classes, class);
+}
+
+static void define(const struct mdm_state *st, Pb__BackupDefinitions *d, const Pb__Volume *vol)
+{
+	const Pb__Tenant *tenant = vol->tenant_id ? mdm_tenant(st, vol->tenant_id) : NULL;
+
+	define_class(st, d, vol->class_id);
+	if (!tenant || ASH_PB_FIND(d, tenants, id, tenant->id))
+		return;
+	MDM_LIST_ADD(d, tenants, tenant);
+	for (size_t i = 0; i < tenant->n_class_quotas; i++)
+		define_class(st, d, tenant->class_quotas[i]->class_id);
+}
+
+static void describe_origin(const struct mdm_state *st, const Pb__Volume *vol,
+			    Pb__BackupSource *source)
+{
+	source->vtree = vol->vtree;
+	source->tenant_id = vol->tenant_id;
+	if (vol->tenant_id)
+		source->tenant = (char *)mdm_name(st, PB__KIND__KIND_TENANT, vol->tenant_id);
+	if (vol->class_id)
+		source->class_name = (char *)mdm_name(st, PB__KIND__KIND_CLASS, vol->class_id);
+}
+
+static void add_source(struct mdm_state *st, Pb__BackupJob *job, Pb__BackupVolume *v)
 {
 	const Pb__Volume *snap = unmodified(st, v->snapshot, job->group);
 	const Pb__Volume *base = unmodified(st, v->base_snapshot, job->tickets->done);
@@ -52,6 +85,11 @@ static void add_source(struct mdm_state *st, Pb__BackupJob *job, const Pb__Backu
 
 	if (!vol || !snap || v->deleted)
 		return;
+	if (job->run->definitions) {
+		describe_origin(st, vol, &source);
+		define(st, job->run->definitions, vol);
+	}
+	mdm_set_string(&v->error, "");
 	source.volume = vol->id;
 	source.name = v->name;
 	source.size = snap->size;
@@ -80,12 +118,26 @@ static void settle(struct mdm_state *st, Pb__BackupJob *job, uint64_t ticket, co
 			  "the backup of snapshot policy \"%s\" failed: %s", job->name, error);
 }
 
+void mdm_backup_cancel(struct mdm_state *st, Pb__BackupJob *job)
+{
+	if (job->run) /* for the files that it has stored */
+		mdm_backup_target(st, job->target)->expiry->wanted = mdm_new_id(st);
+	mdm_backup_end_run(st, job);
+	settle(st, job, MAX(job->group, job->tickets->wanted), "it was cancelled");
+	job->group = job->tickets->done;
+}
+
 static uint64_t begin(struct mdm_state *st, Pb__BackupJob *job)
 {
 	mdm_backup_end_run(st, job);
 	job->run = ash_pb_clone(&(Pb__BackupRun)PB__BACKUP_RUN__INIT);
 	job->run->id = mdm_new_id(st);
 	job->run->group = job->group;
+	if (mdm_has_backup_ledger(st)) {
+		job->run->definitions =
+			ash_pb_clone(&(Pb__BackupDefinitions)PB__BACKUP_DEFINITIONS__INIT);
+		job->run->definitions->policy = ash_pb_clone(mdm_snapshot_policy(st, job->policy));
+	}
 	for (size_t i = 0; i < job->n_volumes; i++)
 		add_source(st, job, job->volumes[i]);
 	if (job->run->n_sources)
@@ -124,10 +176,13 @@ static void commit(Pb__BackupJob *job, const Pb__BackupStep *step)
 	for (size_t i = 0; i < job->n_volumes; i++) {
 		Pb__BackupVolume *v = job->volumes[i];
 		const Pb__BackupSource *source = ASH_PB_FIND(job->run, sources, volume, v->volume);
-		bool expected =
-			source || v->base_snapshot || (v->snapshot && v->snapshot < job->run->id);
+		const Pb__BackupVolume *omitted = ASH_PB_FIND(step, omitted, volume, v->volume);
+		bool expected = source || *v->error || v->base_snapshot ||
+				(v->snapshot && v->snapshot < job->run->id);
 
-		v->base_snapshot = source ? source->snapshot : 0;
+		if (omitted)
+			mdm_set_string(&v->error, omitted->error);
+		v->base_snapshot = source && !omitted ? source->snapshot : 0;
 		job->flawed += expected && !v->deleted && strcmp(v->backup, step->backup) != 0;
 	}
 }
@@ -165,6 +220,8 @@ static bool is_current(const struct mdm_state *st, const Pb__CmdSdr *c)
 
 	if (c->op == SDR_OP(BACKUP_END) && (unsigned)step->work < ASH_WORK(BACKUP))
 		return mdm_backup_target(st, step->target);
+	if (c->op == SDR_OP(BACKUP_RELEASE))
+		return mdm_backup_target(st, step->target);
 	if (!job)
 		return false;
 	switch (c->op) {
@@ -179,12 +236,21 @@ static bool is_current(const struct mdm_state *st, const Pb__CmdSdr *c)
 	}
 }
 
+static bool needs_ledger(const Pb__CmdSdr *c)
+{
+	const Pb__BackupStep *step = c->backup;
+
+	return c->op == SDR_OP(BACKUP_RELEASE) || (step->summary && step->summary->has_ledger) ||
+	       step->n_omitted || step->full || step->needed_bytes || step->released_bytes;
+}
+
 struct ash_error mdm_check_backup_step(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				       const Pb__CmdSdr *c)
 {
 	if (!c->backup || !is_current(st, c))
 		return ash_error_make(ASH_E_STALE, "the backup's policy or target has changed");
-	return ash_error_ok();
+	return needs_ledger(c) ? mdm_gate_require(st, ASH_GATE_BACKUP_LEDGER, "this step")
+			       : ash_error_ok();
 }
 
 void mdm_apply_backup_step(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
@@ -197,6 +263,8 @@ void mdm_apply_backup_step(struct mdm_state *st, Pb__ReplicationGroup *g, const 
 		res->id = begin(st, job);
 	else if (c->op == SDR_OP(BACKUP_END))
 		end(st, job, c->backup);
+	else if (c->op == SDR_OP(BACKUP_RELEASE))
+		mdm_backup_ledger_release(mdm_backup_target(st, c->backup->target), c->backup);
 	else if (c->op == SDR_OP(BACKUP_MISSED))
 		settle(st, job, job->tickets->wanted, c->backup->error);
 	else

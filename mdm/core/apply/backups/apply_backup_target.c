@@ -8,6 +8,7 @@
 #include "mdm/core/apply/backups/backups.h"
 
 #define DELETIONS_MAX 1000
+#define GARBAGE_SHARE 4 /* a pruning is due at a quarter of the needed space */
 #define OP ASH_BACKUP_OP
 
 Pb__BackupTarget *mdm_backup_target(const struct mdm_state *st, uint64_t id)
@@ -103,6 +104,15 @@ static struct ash_error check_run(const struct mdm_state *st, uint64_t id)
 	return check_ready(mdm_backup_target(st, job->target));
 }
 
+static struct ash_error check_cancel(const struct mdm_state *st, uint64_t id)
+{
+	const Pb__BackupJob *job = mdm_backup_job(st, id);
+
+	if (job && (job->group > job->tickets->done || mdm_backup_needs_snapshot(st, id)))
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STATE, "the policy has no running or queued backup");
+}
+
 static struct ash_error check_backup(const struct mdm_state *st, const Pb__BackupTarget *t,
 				     const Pb__CmdVolumeBackup *c)
 {
@@ -114,6 +124,8 @@ static struct ash_error check_backup(const struct mdm_state *st, const Pb__Backu
 	if (c->op == OP(HOLD))
 		return c->sdc ? mdm_check_owner(st, c->sdc)
 			      : ash_error_invalid("sdc", "a hold needs a temporary client");
+	if (c->op == OP(DELETE_VOLUME) && ash_name_check("volume", c->name).code)
+		return ash_error_in("name", ash_name_check("volume", c->name));
 	if (ash_backup_is_held(t, c->backup))
 		return ash_error_make(ASH_E_IN_USE, "backup %s is being restored", c->backup);
 	if (t->n_deletions >= DELETIONS_MAX)
@@ -127,6 +139,10 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	const Pb__BackupTarget *t = mdm_backup_target(st, c->target);
 	const Pb__BackupJob *user = ASH_PB_FIND(mdm_backups(st), jobs, target, c->target);
 
+	if (ash_backup_op_needs_ledger(c->op) && !mdm_has_backup_ledger(st))
+		return mdm_gate_require(st, ASH_GATE_BACKUP_LEDGER, "this backup command");
+	if (c->op == OP(CANCEL))
+		return check_cancel(st, c->policy);
 	if (c->op == OP(CREATE_TARGET))
 		return check_create(st, c);
 	if (c->op == OP(RUN))
@@ -144,10 +160,14 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 			"backup target \"%s\" is in use; first run `ashlar snapshot-policy set %s --backup-to none`",
 			t->name, user->name);
 	case OP(DELETE):
+	case OP(DELETE_VOLUME):
 	case OP(HOLD):
 	case OP(SUSPECT):
 		return check_backup(st, t, c);
+	case OP(PRUNE):
+		return t->setup->done ? ash_backup_check_prunable(t) : check_ready(t);
 	case OP(VERIFY):
+	case OP(REPAIR):
 		return check_ready(t);
 	default:
 		return ash_error_make(ASH_E_INVALID, "unknown backup operation %d", (int)c->op);
@@ -176,20 +196,6 @@ static void take_settings(Pb__BackupTarget *t, const Pb__CmdVolumeBackup *c)
 		t->check_interval_s = c->check_interval_s;
 }
 
-static void append(char ***list, size_t *count, const char *text)
-{
-	*list = ash_xrealloc(*list, (*count + 1) * sizeof(**list));
-	(*list)[(*count)++] = ash_xstrdup(text);
-}
-
-static void replace(char ***list, size_t *count, char *const *texts, size_t text_count)
-{
-	while (*count)
-		free((*list)[--*count]);
-	for (size_t i = 0; i < MIN(text_count, ASH_BACKUP_DAMAGED_MAX); i++)
-		append(list, count, texts[i]);
-}
-
 static void add_hold(Pb__BackupTarget *t, const Pb__CmdVolumeBackup *c)
 {
 	Pb__BackupHold *hold = ASH_PB_FIND(t, holds, sdc, c->sdc);
@@ -216,6 +222,14 @@ void mdm_backups_drop_holds(struct mdm_state *st)
 	}
 }
 
+static void add_deletion(Pb__BackupTarget *t, const Pb__CmdVolumeBackup *c)
+{
+	char deletion[ASH_BACKUP_DELETION_BYTES];
+
+	ash_backup_deletion(c, deletion);
+	mdm_backup_ids_append(&t->deletions, &t->n_deletions, deletion);
+}
+
 static void apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdVolumeBackup *c = body;
@@ -239,9 +253,20 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 		res->id = t->verification->wanted = mdm_new_id(st);
 		mdm_set_string(&t->suspect, c->backup);
 		break;
+	case OP(CANCEL):
+		res->id = job->policy;
+		mdm_backup_cancel(st, job);
+		break;
+	case OP(PRUNE):
+		res->id = t->prune->wanted = mdm_new_id(st);
+		break;
+	case OP(REPAIR):
+		res->id = t->repair = t->verification->wanted = mdm_new_id(st);
+		break;
 	case OP(DELETE):
+	case OP(DELETE_VOLUME):
 		res->id = t->expiry->wanted = mdm_new_id(st);
-		append(&t->deletions, &t->n_deletions, c->backup);
+		add_deletion(t, c);
 		break;
 	case OP(DELETE_TARGET):
 		res->id = t->id;
@@ -282,7 +307,8 @@ static void take_summary(struct mdm_state *st, Pb__BackupTarget *t, const Pb__Ba
 				      ASH_PLURAL((unsigned)s->damaged_count));
 	t->backup_count = s->backup_count;
 	t->damaged_count = s->damaged_count;
-	replace(&t->damaged, &t->n_damaged, s->damaged, s->n_damaged);
+	mdm_backup_ids_replace(&t->damaged, &t->n_damaged, s->damaged, s->n_damaged);
+	mdm_backup_ledger_note(st, t, s);
 }
 
 /* They are the first of the queue. */
@@ -294,8 +320,21 @@ static void end_deletions(struct mdm_state *st, Pb__BackupTarget *t, const Pb__B
 		free(t->deletions[0]);
 		memmove(t->deletions, t->deletions + 1, --t->n_deletions * sizeof(*t->deletions));
 	}
-	replace(&t->not_found, &t->n_not_found, step->not_found, step->n_not_found);
+	mdm_backup_ids_replace(&t->not_found, &t->n_not_found, step->not_found, step->n_not_found);
 	t->prune->wanted = mdm_new_id(st);
+}
+
+static void note_space(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupStep *step)
+{
+	t->needed_bytes = step->needed_bytes ?: t->needed_bytes;
+	t->garbage_bytes += step->released_bytes;
+	if (step->work == ASH_WORK(EXPIRY) && step->summary && !step->summary->backup_count)
+		t->needed_bytes = step->needed_bytes;
+	if (step->work == ASH_WORK(PRUNE) && !*step->error)
+		t->garbage_bytes = 0;
+	if ((step->full && step->work == ASH_WORK(BACKUP)) ||
+	    (step->released_bytes && t->garbage_bytes > t->needed_bytes / GARBAGE_SHARE))
+		t->prune->wanted = mdm_new_id(st);
 }
 
 void mdm_backup_target_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupStep *step)
@@ -312,6 +351,7 @@ void mdm_backup_target_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb_
 	/* Also after a failed backup, whose files no manifest names. */
 	if (step->summary && (step->work == ASH_WORK(BACKUP) || step->work == ASH_WORK(CHECK)))
 		t->expiry->wanted = mdm_new_id(st);
+	note_space(st, t, step);
 	if (*step->error)
 		return;
 	if (step->n_deletions)

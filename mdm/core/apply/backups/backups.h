@@ -6,6 +6,7 @@
 #include "common/map/backups/backup.h"
 #include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/state/gate.h"
 
 MDM_VERB(volume_backup);
 
@@ -15,6 +16,11 @@ static inline const Pb__Backups *mdm_backups(const struct mdm_state *st)
 	static const Pb__Backups empty = PB__BACKUPS__INIT;
 
 	return st->secrets->backups ? st->secrets->backups : &empty;
+}
+
+static inline bool mdm_has_backup_ledger(const struct mdm_state *st)
+{
+	return mdm_gate_enabled(st, ASH_GATE_BACKUP_LEDGER);
 }
 
 static inline Pb__BackupJob *mdm_backup_job(const struct mdm_state *st, uint64_t policy)
@@ -33,12 +39,23 @@ void mdm_backup_target_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb_
 bool mdm_backup_settle(const struct mdm_state *st, Pb__BackupTickets *t, uint64_t ticket,
 		       const char *error);
 
-/* ---------------------------------------------------------------- apply_backup_job.c */
+/* ---------------------------------------------------------------- apply_backup_ledger.c */
+
+/* Takes what a listing has added to the target's ledger, and what it lacked. */
+void mdm_backup_ledger_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupSummary *s);
+void mdm_backup_ledger_release(Pb__BackupTarget *t, const Pb__BackupStep *step);
+/* A restored state's ledgers have backups that have expired since, and lack newer ones. */
+void mdm_backups_reset_ledgers(struct mdm_state *st);
+void mdm_backup_ids_append(char ***list, size_t *count, const char *text);
+/* Keeps up to ASH_BACKUP_DAMAGED_MAX. */
+void mdm_backup_ids_replace(char ***list, size_t *count, char *const *texts, size_t text_count);
 
 /* ---------------------------------------------------------------- apply_backup_run.c */
 
 /* Deletes the readers. Accepts a job without a run. */
 void mdm_backup_end_run(struct mdm_state *st, Pb__BackupJob *job);
+/* Gives up the running or queued backup. The next round starts another. */
+void mdm_backup_cancel(struct mdm_state *st, Pb__BackupJob *job);
 /* SDR_BACKUP_*. @g is unused. */
 struct ash_error mdm_check_backup_step(const struct mdm_state *st, const Pb__ReplicationGroup *g,
 				       const Pb__CmdSdr *c);

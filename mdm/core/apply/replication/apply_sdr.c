@@ -297,6 +297,8 @@ static const struct op ops[] = {
 				  .without_group = true},
 	[SDR_OP(BACKUP_END)] = {mdm_apply_backup_step, mdm_check_backup_step,
 				.without_group = true},
+	[SDR_OP(BACKUP_RELEASE)] = {mdm_apply_backup_step, mdm_check_backup_step,
+				    .without_group = true},
 	[SDR_OP(BACKUP_MISSED)] = {mdm_apply_backup_step, mdm_check_backup_step, .by_leader = true,
 				   .without_group = true},
 	[SDR_OP(BACKUP_OVERDUE)] = {mdm_apply_backup_step, mdm_check_backup_step, .by_leader = true,

@@ -200,6 +200,16 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Volum
 	return check_available(st, MDM_PLACED_BY(vol));
 }
 
+struct ash_error mdm_check_snapshot_source(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	struct ash_error err = mdm_check_vtree_room(st, vol, 1);
+
+	if (ash_failed(&err) || mdm_volume_frozen(st, vol))
+		return err;
+	err = check_depth(st, vol, false);
+	return ash_failed(&err) ? err : check_available(st, MDM_PLACED_BY(vol));
+}
+
 static Pb__Cut *new_cut(struct mdm_state *st)
 {
 	Pb__Cut cut = PB__CUT__INIT;

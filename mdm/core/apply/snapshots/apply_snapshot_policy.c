@@ -173,10 +173,21 @@ static void release(struct mdm_state *st, Pb__Volume *snap, bool delete_it)
 	mdm_touch(st, PB__KIND__KIND_VOLUME, snap);
 }
 
+static void leave_policy(struct mdm_state *st, Pb__Volume *vol)
+{
+	Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, vol->source_policy);
+
+	vol->source_policy = 0;
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+	if (policy && !count_sources(st, policy->id)) {
+		mdm_set_string(&policy->error, "");
+		mdm_touch(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
+	}
+}
+
 void mdm_policy_remove_source(struct mdm_state *st, Pb__Volume *vol, bool delete_snapshots)
 {
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
-	Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, vol->source_policy);
 
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *snap = volumes->obj[i];
@@ -187,12 +198,31 @@ void mdm_policy_remove_source(struct mdm_state *st, Pb__Volume *vol, bool delete
 	while (vol->n_former_children) /* in vtrees that it has left */
 		release(st, mdm_volume(st, vol->former_children[--vol->n_former_children]),
 			delete_snapshots);
-	vol->source_policy = 0;
-	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
-	if (policy && !count_sources(st, policy->id)) {
-		mdm_set_string(&policy->error, "");
-		mdm_touch(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
+	leave_policy(st, vol);
+}
+
+/* A tenant did not ask for the operator's snapshots, so they go on expiring. */
+void mdm_policy_lose_source(struct mdm_state *st, Pb__Volume *vol)
+{
+	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, vol->source_policy);
+
+	if (vol->tenant_id && policy && !policy->tenant_id &&
+	    mdm_gate_enabled(st, ASH_GATE_BACKUP_LEDGER)) {
+		vol->n_former_children = 0;
+		leave_policy(st, vol);
+	} else {
+		mdm_policy_remove_source(st, vol, false);
 	}
+}
+
+/* Those of deleted volumes. */
+static void release_leftovers(struct mdm_state *st, uint64_t policy)
+{
+	if (!mdm_gate_enabled(st, ASH_GATE_BACKUP_LEDGER))
+		return;
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, snap)
+		if (snap->policy == policy)
+			release(st, snap, false);
 }
 
 static void take_settings(struct mdm_state *st, Pb__SnapshotPolicy *policy,
@@ -246,6 +276,7 @@ static void policy_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	mdm_touch(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
 	switch (c->action) {
 	case ACTION(DELETE):
+		release_leftovers(st, policy->id);
 		mdm_remove(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy->id);
 		break;
 	case ACTION(ADD_VOLUME):

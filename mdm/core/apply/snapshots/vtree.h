@@ -76,6 +76,8 @@ void mdm_cuts_recover(struct mdm_state *st);
 
 /* Checked when a cut begins and again when it is published. */
 struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c);
+/* What would keep any snapshot of @vol from being taken: a limit, or with ASH_E_STATE an outage. */
+struct ash_error mdm_check_snapshot_source(const struct mdm_state *st, const Pb__Volume *vol);
 struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRevert *c);
 struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volume *vol,
 				      size_t more);
@@ -111,5 +113,7 @@ void mdm_delete_owned(struct mdm_state *st, uint64_t sdc);
 
 /* Takes @vol out of its policy. Its snapshots are detached, or deleted where allowed. */
 void mdm_policy_remove_source(struct mdm_state *st, Pb__Volume *vol, bool delete_snapshots);
+/* The same for a volume that is being deleted. */
+void mdm_policy_lose_source(struct mdm_state *st, Pb__Volume *vol);
 
 #endif

@@ -3,7 +3,10 @@
 
 #include "common/base/plural.h"
 #include "common/base/units.h"
+#include "mdm/core/apply/replication/group_recovery.h"
+#include "mdm/core/control/replication/group_health.h"
 #include "mdm/core/control/snapshots/snapshots.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/reasons.h"
 
 #define NAMED_MAX 8 /* volumes of one policy that get a warning of their own */
@@ -31,6 +34,40 @@ static void propose(struct mdm_service *svc, Pb__SdrOp op, uint64_t policy, bool
 void backups_missed(struct mdm_service *svc, uint64_t policy, const char *error)
 {
 	propose(svc, SDR_OP(BACKUP_MISSED), policy, false, error);
+}
+
+/* An outage may be brief, so it must have failed a round first. */
+bool backups_omit(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	const Pb__BackupJob *job = mdm_backup_job(st, vol->source_policy);
+	const Pb__BackupVolume *v = job ? ASH_PB_FIND(job, volumes, volume, vol->id) : NULL;
+	int obstacle = v && mdm_has_backup_ledger(st) ? mdm_check_snapshot_source(st, vol).code : 0;
+
+	return obstacle == ASH_E_CAPACITY ||
+	       (obstacle && (*v->error || *job->tickets->error ||
+			     *mdm_snapshot_policy(st, job->policy)->error));
+}
+
+static void list_readers_in(const struct mdm_state *st, const struct mdm_rows *rows,
+			    const Pb__BackupRun *run, Pb__SdrReply *reply)
+{
+	for (size_t i = 0; i < run->n_sources; i++) {
+		const Pb__Volume *reader = mdm_volume(st, run->sources[i]->reader);
+
+		if (reader && mdm_rows(st, MDM_PLACED_BY(reader)) == rows)
+			mdm_ids_append(&reply->unavailable_readers, &reply->n_unavailable_readers,
+				       reader->id);
+	}
+}
+
+void backups_list_unavailable(const struct mdm_state *st, Pb__SdrReply *reply)
+{
+	const Pb__Backups *all = mdm_backups(st);
+
+	for (size_t i = 0; i < all->n_jobs; i++)
+		for (size_t k = 0; all->jobs[i]->run && k < st->rows_count; k++)
+			if (group_health_has_unavailable_pgs(st->rows[k]))
+				list_readers_in(st, st->rows[k], all->jobs[i]->run, reply);
 }
 
 void backups_tick(struct mdm_service *svc, uint64_t unix_s)
@@ -89,7 +126,7 @@ static const char *target_state(const Pb__BackupTarget *t)
 {
 	if (*t->error)
 		return "failing";
-	if (t->damaged_count || *t->suspect)
+	if (t->damaged_count || t->missing_count || *t->suspect)
 		return "damaged";
 	return t->setup->done ? "ready" : "pending";
 }
@@ -105,6 +142,7 @@ void backups_list(struct mdm_service *svc, Pb__QueryReply *q)
 
 		t.progress = daemon ? ASH_PB_FIND(daemon, backup_progress, target, t.id) : NULL;
 		err = target_error(svc, &t);
+		t.n_ledger = 0;
 		t.error = err.message;
 		t.state = (char *)target_state(&t);
 		MDM_LIST_ADD(q, backup_targets, &t);
@@ -122,6 +160,8 @@ void backups_list(struct mdm_service *svc, Pb__QueryReply *q)
 
 static const char *volume_state(const Pb__BackupVolume *v, bool overdue)
 {
+	if (*v->error)
+		return "failed";
 	if (v->damaged || v->incomplete)
 		return v->damaged ? "damaged" : "incomplete";
 	if (overdue)
@@ -191,7 +231,7 @@ static void report_job(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Bac
 		       const struct ash_htab *uses)
 {
 	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(svc->st, job->policy);
-	unsigned late = 0, incomplete = 0, bases = 0;
+	unsigned late = 0, incomplete = 0, omitted = 0, bases = 0;
 	uint64_t unix_s = svc_unix_ms(svc) / 1000;
 	char limit[ASH_QUANTITY_TEXT];
 
@@ -210,7 +250,11 @@ static void report_job(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Bac
 				q, MDM_WARNING, "VOLUME_BACKUP_OVERDUE", "volume", name,
 				"volume \"%s\" has no good backup from the last %s; run `ashlar backup run %s`",
 				name, limit, job->name);
-		if (v->incomplete && incomplete++ < NAMED_MAX)
+		if (*v->error && omitted++ < NAMED_MAX)
+			mdm_reason_add(q, MDM_WARNING, "BACKUP_FAILED", "volume", name,
+				       "volume \"%s\" was left out of the last backup: %s", name,
+				       v->error);
+		if (!*v->error && v->incomplete && incomplete++ < NAMED_MAX)
 			mdm_reason_add(
 				q, MDM_WARNING, "VOLUME_BACKUP_INCOMPLETE", "volume", name,
 				"the newest backup of volume \"%s\" lacks data; repair the volume, then run `ashlar backup run %s`",
@@ -227,11 +271,16 @@ static void report_job(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Bac
 		mdm_reason_add(q, MDM_WARNING, "BACKUP_FAILED", "snapshot-policy", job->name,
 			       "the backup of snapshot policy \"%s\" failed: %s", job->name,
 			       job->tickets->error);
-	else if (job->flawed > incomplete)
+	else if (omitted > NAMED_MAX)
+		mdm_reason_add(
+			q, MDM_WARNING, "BACKUP_FAILED", "snapshot-policy", job->name,
+			"%u volumes of snapshot policy \"%s\" were left out of the last backup",
+			omitted, job->name);
+	else if (job->flawed > incomplete + omitted)
 		mdm_reason_add(
 			q, MDM_WARNING, "BACKUP_FAILED", "snapshot-policy", job->name,
 			"the last backup of snapshot policy \"%s\" lacks %u volume%s, whose snapshots were deleted or mapped writable; run `ashlar backup run %s`",
-			job->name, ASH_PLURAL(job->flawed - incomplete), job->name);
+			job->name, ASH_PLURAL(job->flawed - incomplete - omitted), job->name);
 }
 
 /* The same, with warnings and each volume's last backup. Follows the reports of the pools. */
@@ -247,6 +296,12 @@ static void backups_report(struct mdm_service *svc, Pb__QueryReply *q)
 		if (*t->error)
 			mdm_reason_add(q, MDM_WARNING, "BACKUP_TARGET_FAILED", "backup-target",
 				       t->name, "backup target \"%s\": %s", t->name, t->error);
+		if (t->n_missing)
+			mdm_reason_add(
+				q, MDM_WARNING, "BACKUP_MISSING", "backup-target", t->name,
+				"backup target \"%s\" has lost %u backup%s, such as %s, so nothing expires; bring the files back and run `ashlar backup verify --backup-target %s`, or accept the loss with `ashlar backup-target repair %s`",
+				t->name, ASH_PLURAL((unsigned)t->missing_count), t->missing[0],
+				t->name, t->name);
 		if (t->damaged_count)
 			mdm_reason_add(
 				q, MDM_WARNING, "BACKUP_DAMAGED", "backup-target", t->name,

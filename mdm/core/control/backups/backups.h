@@ -9,5 +9,7 @@
 
 /* Fails unless the active daemon can run backups. */
 struct ash_error backups_check_daemon(struct mdm_service *svc);
+/* Sets reply->unavailable_readers, which the caller frees. */
+void backups_list_unavailable(const struct mdm_state *st, Pb__SdrReply *reply);
 
 #endif

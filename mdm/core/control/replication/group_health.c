@@ -64,7 +64,7 @@ struct ash_error group_health_failover(struct mdm_service *svc, const Pb__Replic
 
 /* ---------------------------------------------------------------- unavailable PGs */
 
-static bool has_unavailable_pgs(const struct mdm_rows *rows)
+bool group_health_has_unavailable_pgs(const struct mdm_rows *rows)
 {
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
 		if (rows->row[pg].replicas && !rows->row[pg].primary)
@@ -87,7 +87,8 @@ static bool places_member(const struct mdm_state *st, const struct mdm_rows *row
 const Pb__Pool *group_health_unavailable(const struct mdm_state *st, const Pb__ReplicationGroup *g)
 {
 	for (size_t i = 0; i < st->rows_count; i++)
-		if (has_unavailable_pgs(st->rows[i]) && places_member(st, st->rows[i], g))
+		if (group_health_has_unavailable_pgs(st->rows[i]) &&
+		    places_member(st, st->rows[i], g))
 			return mdm_pool(st, st->rows[i]->pool);
 	return NULL;
 }
@@ -97,7 +98,7 @@ void group_health_list_unavailable(const struct mdm_state *st, uint64_t **ids, s
 	const Pb__Replication *r = mdm_replication(st);
 
 	for (size_t i = 0; r->n_groups && i < st->rows_count; i++) {
-		if (!has_unavailable_pgs(st->rows[i]))
+		if (!group_health_has_unavailable_pgs(st->rows[i]))
 			continue;
 		for (size_t k = 0; k < r->n_groups; k++)
 			if (places_member(st, st->rows[i], r->groups[k]))

@@ -18,6 +18,7 @@ struct ash_error group_health_failover(struct mdm_service *svc, const Pb__Replic
 void group_health_report(struct mdm_service *svc, Pb__QueryReply *q, const Pb__ReplicationGroup *g,
 			 Pb__GroupStatus *s);
 
+bool group_health_has_unavailable_pgs(const struct mdm_rows *rows);
 /* A pool or migration table that has unavailable PGs and a volume of @g, or NULL. */
 const Pb__Pool *group_health_unavailable(const struct mdm_state *st, const Pb__ReplicationGroup *g);
 /* Appends the ids of all such groups. */

@@ -193,10 +193,22 @@ static bool retry_due(struct mdm_service *svc, const Pb__SnapshotPolicy *policy,
 	return true;
 }
 
+static void add_sources(const struct mdm_state *st, Pb__CmdSnapshot *c, bool may_omit)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT;
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (vol->source_policy != c->policy || (may_omit && backups_omit(st, vol)))
+			continue;
+		def.volume = vol->id;
+		c->defs = mdm_list_grow(c->defs, c->n_defs);
+		c->defs[c->n_defs++] = ash_pb_clone(&def);
+	}
+}
+
 static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy, uint64_t unix_s)
 {
 	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
-	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
 	bool requested = mdm_backup_needs_snapshot(svc->st, policy->id), late;
 
@@ -209,14 +221,10 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 		c.slot_unix_s = 0;
 	else if (late) /* after the slot that is recorded as missed, and before the next */
 		c.slot_unix_s = policy->slot_unix_s + 1;
-	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (vol->source_policy != policy->id)
-			continue;
-		def.volume = vol->id;
-		c.defs = mdm_list_grow(c.defs, c.n_defs);
-		c.defs[c.n_defs++] = ash_pb_clone(&def);
-	}
 	c.policy = policy->id;
+	add_sources(svc->st, &c, true);
+	if (!c.n_defs) /* the cut then says why */
+		add_sources(svc->st, &c, false);
 	c.read_only = policy->read_only;
 	c.secure_s = policy->secure ? secure_seconds(policy) : 0;
 	c.request = svc->port->rand64(svc->port) | 1;

@@ -7,8 +7,8 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "common/base/size.h"
-#include "mdm/core/apply/backups/backups.h"
 #include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/control/backups/backups.h"
 #include "mdm/core/control/replication/group_health.h"
 #include "mdm/core/control/replication/group_integrity.h"
 #include "mdm/core/control/snapshots/snapshots.h"
@@ -71,6 +71,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	body.unix_ms = svc_unix_ms(s->svc);
 	body.outage_ms = group_health_outage_ms(s->svc, &body.outage_end_unix_ms);
 	body.verification = mdm_has_verification(st);
+	body.backup_ledger = mdm_has_backup_ledger(st);
 	body.system = st->system->uuid;
 	body.system_name = st->system->name;
 	body.addresses = addresses;
@@ -92,6 +93,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	if (body.active) {
 		group_health_list_unavailable(st, &body.unavailable_groups,
 					      &body.n_unavailable_groups);
+		backups_list_unavailable(st, &body);
 		group_orders_exchange(s->svc, r, &body);
 	}
 	reply.r_case = PB__REPLY__R_SDR;
@@ -104,6 +106,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	free(body.rooms);
 	free(body.orders);
 	free(body.unavailable_groups);
+	free(body.unavailable_readers);
 }
 
 static Pb__CmdSnapshot *snapshot_for(struct mdm_service *svc, const Pb__CmdSdr *r)

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/state/classes/classes.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/snapshots/vtree.h"
 #include "mdm/core/state/targets/targets.h"
@@ -267,11 +268,27 @@ static void count_classes(struct tally *t, const Pb__Volume *vol)
 		charge_class(t->use, m.target_class, vol);
 }
 
+/* Only its policy keeps the snapshot. */
+static bool is_scheduled(const struct tally *t, const Pb__Volume *vol)
+{
+	return vol->policy && !vol->locked && !mdm_volume_mapping(t->st, vol->id, false) &&
+	       !mdm_publication(t->st, vol->id);
+}
+
+static bool is_at_operators_cost(const struct tally *t, const Pb__Volume *vol)
+{
+	const Pb__SnapshotPolicy *policy =
+		vol->policy ? mdm_snapshot_policy(t->st, vol->policy) : NULL;
+
+	return policy && !mdm_draft_policy_tenant(t->draft, policy) && !vol->modified &&
+	       is_scheduled(t, vol) && mdm_gate_enabled(t->st, ASH_GATE_BACKUP_LEDGER);
+}
+
 static void count_volume(struct tally *t, const Pb__Volume *vol)
 {
 	struct vtree_cost *vtree = ash_htab_get(&t->by_vtree, vol->vtree);
 
-	if (!owns_volume(t->use->tenant_id, vol))
+	if (!owns_volume(t->use->tenant_id, vol) || is_at_operators_cost(t, vol))
 		return;
 	if (!vtree) {
 		vtree = &t->vtrees[t->by_vtree.count];
@@ -287,8 +304,7 @@ static void count_volume(struct tally *t, const Pb__Volume *vol)
 	}
 	if (vol->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT)
 		t->use->volumes++;
-	else if (!vol->policy || vol->locked || mdm_volume_mapping(t->st, vol->id, false) ||
-		 mdm_publication(t->st, vol->id))
+	else if (!is_scheduled(t, vol))
 		t->use->snapshots++;
 }
 

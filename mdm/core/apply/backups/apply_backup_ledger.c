@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: MIT
+/* The backups that a target must have. Only an expiry, a deletion or a repair releases one. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "common/base/plural.h"
+#include "mdm/core/apply/backups/backups.h"
+
+void mdm_backup_ids_append(char ***list, size_t *count, const char *text)
+{
+	*list = ash_xrealloc(*list, (*count + 1) * sizeof(**list));
+	(*list)[(*count)++] = ash_xstrdup(text);
+}
+
+void mdm_backup_ids_replace(char ***list, size_t *count, char *const *texts, size_t text_count)
+{
+	while (*count)
+		free((*list)[--*count]);
+	for (size_t i = 0; i < MIN(text_count, ASH_BACKUP_DAMAGED_MAX); i++)
+		mdm_backup_ids_append(list, count, texts[i]);
+}
+
+/* The position of the first id that is not below @id. */
+static size_t place_of(const Pb__BackupTarget *t, const char *id)
+{
+	size_t low = 0, high = t->n_ledger;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (strcmp(t->ledger[middle], id) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static void add(Pb__BackupTarget *t, const char *id)
+{
+	size_t at = place_of(t, id);
+
+	if (at < t->n_ledger && !strcmp(t->ledger[at], id))
+		return;
+	t->ledger = ash_xrealloc(t->ledger, (t->n_ledger + 1) * sizeof(*t->ledger));
+	memmove(t->ledger + at + 1, t->ledger + at, (t->n_ledger++ - at) * sizeof(*t->ledger));
+	t->ledger[at] = ash_xstrdup(id);
+}
+
+void mdm_backup_ledger_release(Pb__BackupTarget *t, const Pb__BackupStep *step)
+{
+	for (size_t i = 0; i < step->n_released; i++) {
+		size_t at = place_of(t, step->released[i]);
+
+		if (at == t->n_ledger || strcmp(t->ledger[at], step->released[i]) != 0)
+			continue;
+		free(t->ledger[at]);
+		memmove(t->ledger + at, t->ledger + at + 1,
+			(--t->n_ledger - at) * sizeof(*t->ledger));
+	}
+}
+
+static void reset(Pb__BackupTarget *t)
+{
+	mdm_backup_ids_replace(&t->ledger, &t->n_ledger, NULL, 0);
+	mdm_backup_ids_replace(&t->missing, &t->n_missing, NULL, 0);
+	t->missing_count = 0;
+	t->has_ledger = false;
+}
+
+void mdm_backups_reset_ledgers(struct mdm_state *st)
+{
+	for (size_t i = 0; i < mdm_backups(st)->n_targets; i++)
+		reset(mdm_backups_touch(st)->targets[i]);
+}
+
+void mdm_backup_ledger_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupSummary *s)
+{
+	/* An older daemon expires backups without releasing them. */
+	if (!s->has_ledger) {
+		reset(t);
+		return;
+	}
+	if (s->missing_count > t->missing_count)
+		mdm_replication_event(st, PB__SEVERITY__SEV_ERROR, "BACKUP_MISSING",
+				      "backup-target", t->name,
+				      "backup target \"%s\" has lost %u backup%s", t->name,
+				      ASH_PLURAL((unsigned)s->missing_count));
+	if (t->missing_count && !s->missing_count)
+		t->expiry->wanted = mdm_new_id(st);
+	for (size_t i = 0; i < s->n_additions; i++)
+		add(t, s->additions[i]);
+	t->has_ledger = true;
+	t->missing_count = s->missing_count;
+	mdm_backup_ids_replace(&t->missing, &t->n_missing, s->missing, s->n_missing);
+}

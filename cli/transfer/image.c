@@ -203,6 +203,9 @@ int cli_volume_export(const struct cli_args *a)
 	else
 		err = export_to(&t, &piped, &result);
 	status = cli_transfer_end(&t, &err);
+	if (!status && ash_uncompressed_name_length(path))
+		fputs("ashlar: note: despite its name, the image is not compressed; for that, export to - and pipe it into the compressor\n",
+		      stderr);
 	if (!status)
 		cli_transfer_report_export(&result, cli_text(a, "volume"));
 	return status;

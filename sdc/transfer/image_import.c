@@ -8,6 +8,7 @@
 #include "sdc/transfer/qemu.h"
 #include "sdc/transfer/raw.h"
 #include "sdc/transfer/target.h"
+#include "sdc/transfer/unpack.h"
 
 struct import {
 	const struct ash_transfer_env *env;
@@ -95,6 +96,28 @@ static struct ash_error import_container(struct import *im, const struct ash_sig
 	return ash_failed(&err) ? err : import_through_qemu(im, driver, name);
 }
 
+/* QEMU cannot read a pipe, so the contents must be a raw disk. */
+static struct ash_error import_compressed(struct import *im, const struct ash_signature *found)
+{
+	ash_auto_free char *inner = ash_xstrdup(im->image->name);
+	struct ash_unpack u = {im->env, found->decompressor, im->image->fd, .size_bytes = 0};
+	struct ash_error err;
+	const char *format;
+
+	inner[ash_uncompressed_name_length(inner)] = '\0';
+	format = im->image->format ?: ash_format_of_name(inner);
+	if (!*found->decompressor || !im->file.seekable || (format && !equals(format, "raw")))
+		return ash_error_make(ASH_E_STATE, "the source is %s; %s", found->what,
+				      found->advice);
+	err = ash_unpack_measure(&u);
+	if (!ash_failed(&err) && !format && u.content.what)
+		err = ash_error_make(
+			ASH_E_STATE,
+			"the source is %s that seems to contain %s; decompress it first. If it contains a raw disk, use --format raw",
+			found->what, u.content.what);
+	return ash_failed(&err) ? err : transfer(im, ash_unpack_read, &u, u.size_bytes);
+}
+
 /* A fixed VHD is a raw disk with a footer. */
 static struct ash_signature identify(const struct ash_raw *file)
 {
@@ -116,6 +139,8 @@ static struct ash_error import_file(struct import *im)
 	const char *format = im->image->format ?: ash_format_of_name(name ?: "");
 	struct ash_signature found = identify(&im->file);
 
+	if (found.decompressor && ash_uncompressed_name_length(name ?: ""))
+		return import_compressed(im, &found);
 	if (equals(format, "raw") || (!format && !found.what))
 		return import_raw(im);
 	if (!found.what)
@@ -125,6 +150,11 @@ static struct ash_error import_file(struct import *im)
 				      format);
 	if (found.format && (!name || !im->file.seekable))
 		found.advice = "that cannot be piped, so pass the name of its file";
+	if (found.decompressor)
+		return ash_error_make(
+			ASH_E_STATE,
+			"the source looks like %s; %s. Only if the disk itself begins like one, use --format raw",
+			found.what, found.advice);
 	if (found.advice)
 		return ash_error_make(ASH_E_STATE,
 				      "the source looks like %s; %s. If it is a raw disk, use "

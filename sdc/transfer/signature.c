@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "sdc/transfer/signature.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/param.h>
@@ -14,11 +15,15 @@
 #define VDI_DATA_OFFSET_AT 0x158
 #define VDI_BLOCK_BYTES_AT 0x178
 #define VDI_ALLOCATED_AT 0x184
+#define LZMA_LENGTH_AT 5
+#define TAR_SUM_AT 148
+#define TAR_SUM_BYTES 8
 
 #define DECOMPRESS "decompress it first"
 #define CONVERT "convert it to qcow2 with qemu-img first"
 #define EXTRACT "extract its disks first"
 #define DESCRIPTOR "import its descriptor, the small .vmdk file, instead"
+#define OWN_FILE "import the disk's own file"
 #define DOWNLOAD "download the disk itself"
 #define RBD_EXPORT "import rbd:POOL/IMAGE, or the output of a plain `rbd export`, instead"
 
@@ -68,9 +73,30 @@ static void inspect_vdi(const uint8_t *head, struct ash_signature *s)
 			       little_endian(head + VDI_ALLOCATED_AT, 4);
 }
 
+/* Its magic number is too short alone. A stream of unknown length follows the dictionary's size. */
+static void inspect_lzma(const uint8_t *head, struct ash_signature *s)
+{
+	uint64_t bytes = little_endian(head + LZMA_LENGTH_AT, 8);
+
+	if (!little_endian(head + 1, 4) || !bytes || (bytes != UINT64_MAX && bytes >> 50))
+		*s = (struct ash_signature){0};
+}
+
+/* The oldest format has no magic number, only the sum of its header, with blanks in its place. */
+static bool is_tar(const char *head)
+{
+	unsigned long sum = 0;
+
+	for (size_t i = 0; i < ASH_SIGNATURE_BYTES; i++)
+		sum += i >= TAR_SUM_AT && i < TAR_SUM_AT + TAR_SUM_BYTES ? ' ' : (uint8_t)head[i];
+	return strtoul(head + TAR_SUM_AT, NULL, 8) == sum;
+}
+
 #define MAGIC(offset, text) .at = (offset), .magic = (text), .bytes = sizeof(text) - 1
 #define IMAGE(name, option) .signature = {.what = (name), .format = (option)}
 #define OTHER(name, instead) .signature = {.what = (name), .advice = (instead)}
+#define PACKED(name, program)                                                                      \
+	.signature = {.what = (name), .advice = DECOMPRESS, .decompressor = (program)}
 
 static const struct {
 	size_t at, bytes;
@@ -92,16 +118,20 @@ static const struct {
 	{MAGIC(0, "ASHSNAP"), OTHER("a snapshot stream", "use `ashlar snapshot import`")},
 	{MAGIC(0, "rbd diff v"), OTHER("an RBD diff", RBD_EXPORT)},
 	{MAGIC(0, "rbd image v"), OTHER("an RBD archive", RBD_EXPORT)},
-	{MAGIC(0, "\x1f\x8b\x08"), OTHER("a gzip file", DECOMPRESS)},
-	{MAGIC(0, "\xfd\x37zXZ\0"), OTHER("an xz file", DECOMPRESS)},
-	{MAGIC(0, "\x28\xb5\x2f\xfd"), OTHER("a zstd file", DECOMPRESS)},
-	{MAGIC(0, "\x04\x22\x4d\x18"), OTHER("an LZ4 file", DECOMPRESS)},
-	{MAGIC(0, "\x89LZO\0"), OTHER("an lzop file", DECOMPRESS)},
-	{MAGIC(4, "1AY&SY"), OTHER("a bzip2 file", DECOMPRESS)},
+	{MAGIC(0, "\x1f\x8b\x08"), PACKED("a gzip file", "gzip")},
+	{MAGIC(0, "\xfd\x37zXZ\0"), PACKED("an xz file", "xz")},
+	{MAGIC(0, "\x5d\0\0"), PACKED("an LZMA file", "xz"), .inspect = inspect_lzma},
+	{MAGIC(0, "\x28\xb5\x2f\xfd"), PACKED("a zstd file", "zstd")},
+	{MAGIC(0, "\x50\x2a\x4d\x18"), PACKED("a zstd file", "zstd")}, /* of pzstd */
+	{MAGIC(0, "\x04\x22\x4d\x18"), PACKED("an LZ4 file", "")},
+	{MAGIC(0, "\x89LZO\0"), PACKED("an lzop file", "")},
+	{MAGIC(4, "1AY&SY"), PACKED("a bzip2 file", "")},
 	{MAGIC(0, "PK\3\4"), OTHER("a ZIP archive", EXTRACT)},
 	{MAGIC(0, "7z\xbc\xaf\x27\x1c"), OTHER("a 7-Zip archive", EXTRACT)},
 	{MAGIC(0, "VMA\0"), OTHER("a Proxmox VE backup", EXTRACT)},
-	{MAGIC(0, "<?xml "), OTHER("an OVF or other XML file", "import the disk's own file")},
+	{MAGIC(0, "<?xml "), OTHER("an OVF or other XML file", OWN_FILE)},
+	{MAGIC(0, "\xef\xbb\xbf<"), OTHER("an OVF or other XML file", OWN_FILE)},
+	{MAGIC(0, ".encoding = \""), OTHER("a VMware configuration", OWN_FILE)},
 	{MAGIC(0, "<!DOCTYPE "), OTHER("a web page", DOWNLOAD)},
 	{MAGIC(0, "<!doctype "), OTHER("a web page", DOWNLOAD)},
 	{MAGIC(0, "<html"), OTHER("a web page", DOWNLOAD)},
@@ -126,6 +156,8 @@ struct ash_signature ash_signature_of(const void *head, size_t bytes)
 	if (strstr(padded, "# Disk DescriptorFile") || strstr(padded, "createType="))
 		return (struct ash_signature){
 			.what = "a VMDK descriptor", .format = "vmdk", .names_files = true};
+	if (is_tar(padded))
+		return (struct ash_signature){.what = "a tar archive", .advice = EXTRACT};
 	return (struct ash_signature){0};
 }
 
@@ -142,4 +174,16 @@ const char *ash_format_of_name(const char *path)
 		    !strcasecmp(path + length - strlen(names[i].ending), names[i].ending))
 			return names[i].format;
 	return NULL;
+}
+
+size_t ash_uncompressed_name_length(const char *path)
+{
+	static const char *const endings[] = {".gz",   ".xz",  ".lzma", ".zst",
+					      ".zstd", ".bz2", ".lz4",	".lzo"};
+	const char *ending = strrchr(path, '.') ?: "";
+
+	for (size_t i = 0; i < sizeof(endings) / sizeof(*endings); i++)
+		if (!strcasecmp(ending, endings[i]))
+			return (size_t)(ending - path);
+	return 0;
 }

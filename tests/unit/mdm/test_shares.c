@@ -285,6 +285,24 @@ static void a_pool_without_enough_fault_units_has_a_capacity_and_alerts(void **s
 	desk_close(&s.d);
 }
 
+/* Its devices may all return. A budget of 0 would then fail writes until the next heartbeat. */
+static void a_pool_whose_devices_have_all_failed_is_not_reported_full(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	pass(&s, 1000, 0);
+	assert_non_null(seal_share(&s, 0));
+	for (unsigned i = 0; i < SERVERS; i++)
+		assert_int_equal(fail_device(&s.d.c, s.d.c.dev[i],
+					     mdm_device(s.d.c.st, s.d.c.dev[i])->incarnation),
+				 0);
+	pass(&s, 1000, 0);
+	assert_int_equal(account(&s).limits.capacity, 0);
+	assert_null(seal_share(&s, 0));
+	desk_close(&s.d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -300,6 +318,7 @@ int main(void)
 		cmocka_unit_test(missing_shards_count_and_dead_ones_fail_no_write),
 		cmocka_unit_test(a_wider_code_saves_nothing_until_the_chunks_have_it),
 		cmocka_unit_test(a_pool_without_enough_fault_units_has_a_capacity_and_alerts),
+		cmocka_unit_test(a_pool_whose_devices_have_all_failed_is_not_reported_full),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

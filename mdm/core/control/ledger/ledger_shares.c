@@ -205,6 +205,10 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Hear
 
 		if (pool->domain != sds->domain || !p->has_data)
 			continue;
+		/* Without any device the pool is unavailable, which says nothing about its space.
+		 */
+		if (!p->share->raw && !p->share->capacity)
+			continue;
 		p->share->barrier = p->barrier.id;
 		p->share->claim = p->barrier.claim;
 		p->share->barrier_version = p->barrier.version;

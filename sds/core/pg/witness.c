@@ -83,9 +83,19 @@ void witness_follow_row(struct sds_pg *pg, const struct ash_row *old)
 	pg->witnesses.last_left_gen = last_left_gen(row);
 	for (unsigned i = 0; i < row->replicas; i++)
 		if (left_at_outage(row, i) || left_last(pg, i))
-			pg->witnesses.of[i] =
-				(struct sds_witness){.device = row->replica[i].device,
-						     .incarnation = row->replica[i].incarnation};
+			pg->witnesses.of[i] = (struct sds_witness){
+				.device = row->replica[i].device,
+				.incarnation = row->replica[i].incarnation,
+				.rebuilding = row->replica[i].state == ASH_REPLICA_BUILDING};
+}
+
+/*
+ * The MDM may begin to rebuild a stale replica before it knows that the primary is down too. The
+ * row then has the incarnation of the rebuild, whose open may have lost the cache.
+ */
+static uint64_t in_sync_incarnation(const struct sds_witness *w)
+{
+	return w->incarnation - w->rebuilding;
 }
 
 /*
@@ -99,7 +109,7 @@ static bool was_salvaged(const struct sds_pg *pg, uint64_t device)
 
 	for (const struct sds_witness *w = all; d && w < all + ASH_ROW_REPLICAS_MAX; w++)
 		if (w->device == device)
-			return d->cache.abandon && d->cache.abandon >= w->incarnation;
+			return d->cache.abandon && d->cache.abandon >= in_sync_incarnation(w);
 	return false;
 }
 
@@ -260,7 +270,7 @@ bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device)
 
 	for (const struct sds_witness *w = all; d && w < all + ASH_ROW_REPLICAS_MAX; w++)
 		if (w->device == device)
-			return d->cold_incarnation > w->incarnation &&
+			return d->cold_incarnation > in_sync_incarnation(w) &&
 			       pg->row.cold_at < pg->witnesses.outage_gen && ASH_RULE(WITNESS_WARM);
 	return true;
 }

@@ -21,9 +21,10 @@ struct sds_pg;
 
 struct sds_witness {
 	uint64_t device;
-	uint64_t incarnation; /* in which it was in sync */
-	uint64_t silent_ns;   /* how long requests have waited in vain since its last answer */
-	uint64_t counted_ns;  /* until when that is counted; requests overlap */
+	uint64_t incarnation; /* in which it was in sync, or is being rebuilt */
+	bool rebuilding;
+	uint64_t silent_ns;  /* how long requests have waited in vain since its last answer */
+	uint64_t counted_ns; /* until when that is counted; requests overlap */
 };
 
 struct sds_witnesses {

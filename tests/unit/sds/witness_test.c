@@ -427,6 +427,18 @@ static void before_it_such_a_replica_reverts_no_write(void **state)
 	pair_expect(p, "aba.");
 }
 
+/* Both lost power. The stale replica was back before the MDM had missed the primary. */
+static void nor_does_one_whose_rebuild_had_begun(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	p->x->row.replica[1].state = ASH_REPLICA_BUILDING;
+	p->x->row.replica[1].incarnation = 2;
+	crash_after_a_cold_replica(p, p->x->row.shrunk_at - 1);
+	pair_expect(p, "aba.");
+}
+
 /* Its SDS has restarted since, and does not know of the salvage any more. */
 static void a_salvaged_replica_is_no_witness(void **state)
 {
@@ -864,6 +876,7 @@ int main(int argc, char **argv)
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
 		TEST(a_cold_stale_replica_repairs_after_the_checksum_barrier),
 		TEST(before_it_such_a_replica_reverts_no_write),
+		TEST(nor_does_one_whose_rebuild_had_begun),
 		TEST(a_salvaged_replica_is_no_witness),
 		TEST(a_replica_that_left_earlier_is_no_witness),
 		TEST(a_last_replica_waits_for_checksums_instead_of_stamping),

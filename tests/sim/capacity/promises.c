@@ -8,6 +8,7 @@
 #include "mdm/core/state/sealing/sealing.h"
 #include "sds/core/store/sealing/store_seal.h"
 #include "tests/sim/capacity/capacity_int.h"
+#include "tests/sim/faults/loss.h"
 
 #define COMPLETE_WITHIN_S 300
 /* Of the usable capacity. Devices hold whole PGs and PGs whole chunks, so one fills up first. */
@@ -472,7 +473,8 @@ static const char *pending(struct capacity *k)
 	/* A tombstone stays until every SDS has confirmed it. */
 	if (k->status->n_merges || (!k->lost && ash_map_next_tombstone(k->c->map, 0)))
 		return "a deletion";
-	return NULL;
+	/* The ledger does not count them, and an SDS may look for them only after some seconds. */
+	return loss_no_strays(k->c) ? NULL : "the removal of dropped replicas";
 }
 
 /* The extents of a pool's open stores, in bytes of one replica. @used includes @shards. */

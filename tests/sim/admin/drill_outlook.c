@@ -145,6 +145,15 @@ static const char *compare_predictions(struct sim_cluster *c, const struct outlo
 	return NULL;
 }
 
+/* What-if does not count on such a device, but a rebuild takes it if there is no other. */
+static bool has_leaving_device(const struct mdm_state *st)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->leaving)
+			return true;
+	return false;
+}
+
 static const char *compare_with_run(struct sim_cluster *c, const struct outlook_watch *o,
 				    const Pb__Drill *d)
 {
@@ -158,7 +167,7 @@ static const char *compare_with_run(struct sim_cluster *c, const struct outlook_
 		return NULL;
 	if (o->exposed && o->what_if_last_replica != o->lost_redundancy)
 		return "what-if was wrong about PGs with one replica";
-	if (o->what_if == OUTCOME(TOO_FEW_UNITS) && rebuilt)
+	if (o->what_if == OUTCOME(TOO_FEW_UNITS) && rebuilt && !o->drains)
 		return "what-if saw too few fault units, but its rebuild completed";
 	if (o->what_if == OUTCOME(REBUILDS) && drills_was_blocked(sim_mdm_state(c->mdm), d))
 		return "what-if promised a rebuild, but it was blocked";
@@ -180,8 +189,10 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 	if (!d)
 		return;
 	if (d->id != o->drill) {
-		*o = (struct outlook_watch){
-			.drill = d->id, .layout = hash_layout(st), .before_plan = o->before_plan};
+		*o = (struct outlook_watch){.drill = d->id,
+					    .drains = has_leaving_device(st),
+					    .layout = hash_layout(st),
+					    .before_plan = o->before_plan};
 		if (d->state == MDM_DRILL_STATE(BASELINE) && lacks_only(st, NULL))
 			predict_loss(c, d, o);
 		if (o->predicted)

@@ -14,6 +14,7 @@ struct outlook_watch {
 	bool predicted, changed, exposed;
 	Pb__FailureOutcome what_if; /* the worst of the pools, during the baseline */
 	bool what_if_last_replica, seals;
+	bool drains; /* a device was being removed */
 	/* While only the target was missing, one more server could have taken data with it. */
 	bool lost_redundancy;
 	bool lost_shard_margin;

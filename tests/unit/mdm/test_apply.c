@@ -780,6 +780,8 @@ static void unmap_leaves_a_fence(void **state)
 	map_volume(&c, vol, sdc, false);
 	assert_int_equal(open_volume(&c, vol, sdc), 0);
 	assert_int_equal(c.res.epoch, c.st->version);
+	/* It may only be cut off from the MDM, and still serve the client. */
+	assert_int_equal(sds_down(&c, c.sds[2], 202), 0);
 	assert_int_equal(unmap_volume(&c, vol, sdc, false), 0);
 	assert_int_equal(c.st->table[PB__KIND__KIND_FENCE].count, 1);
 	fence = mdm_obj_id(c.st->table[PB__KIND__KIND_FENCE].obj[0]);

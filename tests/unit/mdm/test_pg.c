@@ -547,6 +547,43 @@ static void random_histories_keep_the_rules(void **state)
 	}
 }
 
+/* Only the old primary knows which writes it has missed. */
+static void a_handover_ends_the_return_of_a_replica_that_is_catching_up(void **state)
+{
+	struct mdm_replica *late;
+	struct cluster c;
+
+	make_cluster(&c, 3, 1024);
+	assert_int_equal(add_volume(&c, "v", c.pool, 1 << 20, true), 0);
+	assert_true(change_pg(&c, PB__PG_ACTION__PG_REPLACE, 0, c.dev[2]));
+	late = &row_of(&c, 0)->replica[2];
+	late->returned = ASH_RETURN_CATCHING_UP;
+	late->left_gen = row_of(&c, 0)->shrunk_at = row_of(&c, 0)->gen;
+	assert_true(change_pg(&c, PB__PG_ACTION__PG_HANDOVER, 0, c.dev[1]));
+	assert_int_equal(row_of(&c, 0)->replica[2].returned, ASH_RETURN_CATCHING_UP);
+	assert_true(change_pg(&c, PB__PG_ACTION__PG_HANDED, 0, c.dev[1]));
+	assert_int_equal(row_of(&c, 0)->replica[2].returned, ASH_RETURN_NONE);
+	assert_int_equal(row_of(&c, 0)->replica[2].state, ASH_REPLICA_ABSENT);
+	free_cluster(&c);
+}
+
+static void a_placement_needs_all_replicas(void **state)
+{
+	Pb__PgChange change = PB__PG_CHANGE__INIT;
+	struct cluster c;
+
+	make_cluster(&c, 3, 1024);
+	change.pool = c.pool;
+	change.action = PB__PG_ACTION__PG_PLACE;
+	change.expect_gen = row_of(&c, 0)->gen;
+	change.place_devices = c.dev + 1;
+	change.n_place_devices = 1;
+	assert_false(change_pg_as(&c, &change));
+	change.n_place_devices = 2;
+	assert_true(change_pg_as(&c, &change));
+	free_cluster(&c);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -567,6 +604,8 @@ int main(void)
 		cmocka_unit_test(bump_raises_only_the_generation),
 		cmocka_unit_test(batch_judges_each_alone),
 		cmocka_unit_test(random_histories_keep_the_rules),
+		cmocka_unit_test(a_handover_ends_the_return_of_a_replica_that_is_catching_up),
+		cmocka_unit_test(a_placement_needs_all_replicas),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

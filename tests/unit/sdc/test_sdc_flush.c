@@ -468,6 +468,52 @@ static void test_flushes_that_hang_do_not_hold_up_others(void **state)
 		fake_close(&f, hung[i]);
 }
 
+static void test_flush_waits_for_a_pg_without_a_primary(void **state)
+{
+	uint32_t pg = ash_chunk_pg(0, 0, 4, FAKE_PGS);
+	int home = f.row[pg].primary;
+	struct fake_io io = {0};
+
+	make_write_back(false);
+	assert_int_equal(wr(0, a, 4096), 0);
+	fake_move(&f, pg, -1, true);
+	fake_run(&f, FAKE_MS, NULL);
+	fake_submit(vol, &io, SDC_FLUSH, 0, NULL, 0);
+	fake_run(&f, FAKE_SEC, &io.done);
+	assert_false(io.done);
+	fake_move(&f, pg, home, true);
+	fake_run(&f, FAKE_SEC, &io.done);
+	assert_true(io.done);
+	assert_true(all_flushed());
+}
+
+/* The PG is not dirty yet when the news of the loss arrives. */
+static void test_a_loss_that_overtakes_an_acknowledgement_fails_the_flush(void **state)
+{
+	uint32_t pg = ash_chunk_pg(0, 0, 4, FAKE_PGS);
+	uint64_t latency = f.latency_ns, served;
+	int home = f.row[pg].primary;
+	struct fake_io io = {0};
+
+	make_write_back(false);
+	assert_int_equal(wr(0, a, 4096), 0);
+	assert_int_equal(flush_all(), 0);
+	served = f.sds[home].served;
+	fake_submit(vol, &io, SDC_WRITE, 0, a, 4096);
+	while (f.sds[home].served == served)
+		fake_run(&f, 100, NULL);
+	f.latency_ns = 1;
+	f.cold_at[pg] = f.version + 1;
+	fake_move(&f, pg, home, true);
+	fake_run(&f, 1000, NULL);
+	assert_false(io.done);
+	f.latency_ns = latency;
+	fake_run(&f, FAKE_SEC, &io.done);
+	assert_int_equal(io.status, 0);
+	assert_int_equal(f.sds[home].served, served + 1);
+	assert_int_equal(flush_all(), -EIO);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -494,6 +540,8 @@ int main(void)
 		RIG_TEST(test_flushes_that_hang_do_not_hold_up_others),
 		RIG_TEST(test_new_volatile_disks_are_flushed_before_the_mdm_tells),
 		RIG_TEST(test_disks_that_became_volatile_are_flushed_before_the_mdm_tells),
+		RIG_TEST(test_flush_waits_for_a_pg_without_a_primary),
+		RIG_TEST(test_a_loss_that_overtakes_an_acknowledgement_fails_the_flush),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -330,6 +330,25 @@ static void test_a_damaged_read_is_repeated(void **state)
 	assert_int_equal(rd(0, b, 4096), -EIO);
 }
 
+static void test_writes_wait_for_each_other_only_if_they_share_a_sector(void **state)
+{
+	static const struct {
+		uint64_t offset;
+		bool waits;
+	} seconds[] = {{4096, false}, {4608, true}, {11776, true}, {12288, false}};
+
+	for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++) {
+		struct fake_io first = {0}, second = {0};
+		uint64_t held = stats().held_overlaps;
+
+		fake_submit(vol, &first, SDC_WRITE, 8192, a, 4096);
+		fake_submit(vol, &second, SDC_WRITE, seconds[i].offset, a, 4096);
+		fake_run(&f, FAKE_SEC, NULL);
+		assert_true(first.done && second.done);
+		assert_int_equal(stats().held_overlaps - held, seconds[i].waits);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -348,6 +367,7 @@ int main(void)
 		RIG_TEST(test_writes_without_an_answer_leave_buffers_to_other_volumes),
 		RIG_TEST(test_memory_that_changes_is_sent_from_a_copy),
 		RIG_TEST(test_a_damaged_read_is_repeated),
+		RIG_TEST(test_writes_wait_for_each_other_only_if_they_share_a_sector),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

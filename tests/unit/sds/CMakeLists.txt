@@ -56,6 +56,9 @@ target_link_options(test_sds_list_used PRIVATE -Wl,--wrap=shard_read,--wrap=shar
 ashlar_unit_test(test_sds_flush_scope SOURCES flush_scope_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 target_link_options(test_sds_flush_scope PRIVATE
   -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint,--wrap=sds_store_submit)
+ashlar_unit_test(test_sds_guards SOURCES guards_test.c outage.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+target_link_options(test_sds_guards PRIVATE
+  -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint,--wrap=sds_store_submit)
 
 ashlar_ci_tests(test_sds_job_damage test_sds_promotion)
 ashlar_ci_tests(sds_store_crash sds_seal_crash test_sds_cache_model test_sds_store_worn test_sds_store_sweep

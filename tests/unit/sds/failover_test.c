@@ -104,6 +104,69 @@ static void a_new_primary_serves_only_after_reconciliation(void **state)
 	side_free(x);
 }
 
+static void on_stored(struct sds_store_op *op, int status)
+{
+	on_end(op->owner, status);
+}
+
+static struct side *start_failover(struct wire *client)
+{
+	struct side *x = start(client, 1);
+
+	x->row.primary = 0;
+	other_leaves(x, EPOCH + 1);
+	pass(x, 1000);
+	return x;
+}
+
+static void a_secondary_whose_log_cannot_be_compared_is_dropped(void **state)
+{
+	struct wire client;
+	struct side *x = start_failover(&client);
+	struct sds_preq *changes = &x->s.repair->reconciles.job[0].preq;
+	uint8_t fragment = 0;
+
+	preq_cancel(changes);
+	changes->answered(changes, &(struct ash_msg){.data = &fragment, .data_bytes = 1});
+	pass(x, 1000);
+	assert_int_equal(x->pg.phase, PG_RECONCILING);
+	assert_int_equal(x->pg.want.action, PB__PG_ACTION__PG_DROP);
+	assert_int_equal(x->pg.want.device, THIRD);
+	reconcile_free_all(&x->s);
+	side_free(x);
+}
+
+static void a_new_primary_that_cannot_read_an_interrupted_write_leaves(void **state)
+{
+	struct wire client;
+	struct side *x = start_failover(&client);
+	struct sds_store_op write = {.kind = SDS_STORE_WRITE,
+				     .node = NODE,
+				     .chunk = CHUNK,
+				     .blocks = BLOCKS,
+				     .data = x->data,
+				     .crc = x->crc,
+				     .buf_index = -1,
+				     .done = on_stored,
+				     .owner = x};
+
+	fill(x, 9);
+	sds_store_submit(x->dev.store, &write);
+	assert_int_equal(wait_for(x), 0);
+	simdisk_medium_error(x->disk, x->at);
+	change_log_add(&x->pg.log, &(struct sds_change){.node = NODE,
+							.chunk = CHUNK,
+							.gen = EPOCH,
+							.device = MINE,
+							.number = 1,
+							.blocks = 1});
+	acknowledge(&x->s.repair->reconciles.job[0].preq);
+	pass(x, 1000);
+	expect_to_leave(x);
+	reconcile_free_all(&x->s);
+	side_free(x);
+}
+
 /* Applies the request to a secondary's change log, as it would be sent now. */
 static void log_request(struct sds_change_log *log, struct sds_preq *preq)
 {
@@ -159,6 +222,8 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_primary_serves_only_after_reconciliation),
+		cmocka_unit_test(a_secondary_whose_log_cannot_be_compared_is_dropped),
+		cmocka_unit_test(a_new_primary_that_cannot_read_an_interrupted_write_leaves),
 		cmocka_unit_test(a_change_that_the_primary_gave_up_stays_in_the_log),
 	};
 

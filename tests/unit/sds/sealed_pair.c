@@ -174,6 +174,23 @@ static void deliver(struct pair *p, struct sds_preq *preq)
 		answer->sent(answer);
 }
 
+int pair_ask_other(struct pair *p, struct ash_msg *request)
+{
+	struct ash_msg *answer;
+	int status;
+
+	p->peer.answer = NULL;
+	session_message(&p->peer.ses, request);
+	settle(p->y);
+	answer = p->peer.answer;
+	if (!answer)
+		return PENDING;
+	status = answer->h.status;
+	if (answer->sent)
+		answer->sent(answer);
+	return status;
+}
+
 static struct sds_preq *next_request(const struct pair *p)
 {
 	const struct sds_peer *peer = peer_find(&p->x->s, 2, 0);

@@ -70,6 +70,8 @@ void pair_apply(struct pair *p, Pb__Map *pb);
 void pair_set_layers(struct pair *p, bool merging);
 /* Gives the other replica that state, in a new generation. */
 void pair_set_other(struct pair *p, uint8_t state);
+/* Sends @request to the other replica in the primary's name. Return: the status, or PENDING. */
+int pair_ask_other(struct pair *p, struct ash_msg *request);
 /* Return: how many requests of that kind have been sent for @node. */
 unsigned pair_sent(const struct pair *p, uint8_t op, uint64_t node);
 

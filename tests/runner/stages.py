@@ -259,6 +259,18 @@ def switches(steps):
     steps.command("tests/sim/switches")
 
 
+@stage("deep")
+def unfired(steps):
+    """Measures the cores' branch coverage, and lists the refusals, waits, flushes and fences that no test provokes"""
+    steps.command("tests/guards/unfired", reads=("tests",))
+
+
+@stage("deep")
+def planted(steps):
+    """Plants one-line bugs in the cores, and names each that the unit tests and five CPU minutes of seeds miss"""
+    steps.command("tests/guards/planted", reads=("tests",))
+
+
 @stage("deep", release_build=False)
 def models_large(steps):
     """Protocol models with large bounds"""

@@ -74,6 +74,7 @@ static bool make_pool(struct sdc *sdc)
 
 		r->sdc = sdc;
 		r->index = i;
+		r->seq = sdc->cfg.first_number;
 		r->timer.fn = sdc_req_backoff_tick;
 		ash_list_init(&r->hold);
 		ash_list_init(&r->link);

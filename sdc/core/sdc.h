@@ -31,6 +31,7 @@ struct sdc_cfg {
 	uint32_t io_timeout_ms;	  /* 0 = wait for ever */
 	uint32_t path_timeout_ms; /* no answer: take a new path; 5000 */
 	uint16_t paths_used;	  /* of each server from the start: for the simulator */
+	uint32_t first_number;	  /* of request tags: for the simulator */
 	uint32_t kernel_tag;	  /* proto/wire/kernel_tag.h */
 	enum ash_transport_mode transport;
 	bool needs_serials;	   /* an open fixes the volume's serial number */

@@ -51,6 +51,7 @@ struct run {
 	struct snapshots *snapshots; /* NULL: none in this seed */
 	uint64_t ops, kinds, calm_ns;
 	unsigned stopped;
+	bool closes; /* with the closing scenarios */
 };
 
 static struct run *the_run; /* for sim_run_until(): one at a time in a process */
@@ -534,9 +535,10 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 
 	load.depth = (unsigned)sim_between(w, 1, shape.style == STYLE_PINNED ? 10 : 6);
 	load.lie = opts->canary == SIM_CANARY_LIE;
-	faults.count = (unsigned)sim_between(w, 3, 8) * length_of(opts);
-	faults.gap_ns = draw_gap_ns(w, &shape, opts);
-	faults.kinds = draw_kinds(w, opts->kinds);
+	draw_schedule(w, &shape, opts, &faults);
+	faults.count *= length_of(opts);
+	if (!few_kinds(opts->kinds))
+		w->uptime_ns = draw_uptime_ns(w);
 	r->c = sim_cluster_new(w, &shape);
 	w->n.two_pools += shape.pools > 1;
 	w->n.two_domains += shape.domains > 1;
@@ -608,6 +610,17 @@ static void saturate_during_faults(struct run *r)
 	greedy_set(r->c, r->load, false);
 }
 
+static void closing_scenarios(struct run *r)
+{
+	while_down(r);
+	without_clients(r);
+	without_network(r);
+	with_small_mtu(r);
+	with_outage(r);
+	with_stranded_writes(r);
+	with_restart(r);
+}
+
 static void work(struct run *r)
 {
 	saturate_during_faults(r);
@@ -642,13 +655,8 @@ static void work(struct run *r)
 		sim_fail(&r->w, "room", "a device is full while the pool is not");
 	if (!r->w.failed && r->kinds == 1ull << FAULT_LINK_CUT)
 		multipath_check_failover(r->c, r->load);
-	while_down(r);
-	without_clients(r);
-	without_network(r);
-	with_small_mtu(r);
-	with_outage(r);
-	with_stranded_writes(r);
-	with_restart(r);
+	if (r->closes)
+		closing_scenarios(r);
 	with_shards_away(r);
 	with_drill(r);
 	with_slow_disk(r);
@@ -743,6 +751,7 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	r->w.cancels_steps = opts->cancel_steps;
 	r->ops = opts->ops * length_of(opts);
 	r->kinds = opts->kinds;
+	r->closes = has_closing_scenarios(opts);
 	begin(r, opts);
 	inject_regression(r, opts);
 	work(r);

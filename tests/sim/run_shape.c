@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "tests/sim/run_shape.h"
 
+#include "common/shared/chunk_pg.h"
 #include "tests/sim/admin/sealing.h"
+
+/* Against a --scenario, a swarm has so many times the faults, and so many times their rate. */
+#define SWARM_FAULTS 10
+#define SWARM_RATE 6
+#define CLOSING_ONE_IN 5
 
 /* The run then concentrates on those faults. */
 bool few_kinds(uint64_t kinds)
@@ -9,7 +15,7 @@ bool few_kinds(uint64_t kinds)
 	return __builtin_popcountll(kinds) < FAULT_KINDS / 2;
 }
 
-uint64_t draw_kinds(struct sim_world *w, uint64_t allowed)
+static uint64_t draw_kinds(struct sim_world *w, uint64_t allowed)
 {
 	/* Silent corruption excludes metadata errors on the same server (fault_meta.c). */
 	if (!sim_chance(w, 500) && !few_kinds(allowed))
@@ -59,8 +65,8 @@ enum sim_layout layout_of(const struct sim_run_opts *opts)
 		       : opts->layout;
 }
 
-uint64_t draw_gap_ns(struct sim_world *w, const struct sim_shape *shape,
-		     const struct sim_run_opts *opts)
+static uint64_t draw_gap_ns(struct sim_world *w, const struct sim_shape *shape,
+			    const struct sim_run_opts *opts)
 {
 	uint64_t gap_ns = sim_between(w, 100 * SIM_MS, 2 * SIM_S);
 
@@ -71,6 +77,37 @@ uint64_t draw_gap_ns(struct sim_world *w, const struct sim_shape *shape,
 	if (opts->bad_links)
 		gap_ns += 3 * SIM_S; /* so that the trials of paths end */
 	return gap_ns;
+}
+
+/* Independent of the other choices that the seed's number makes. */
+bool has_closing_scenarios(const struct sim_run_opts *opts)
+{
+	return few_kinds(opts->kinds) || ash_mix64(opts->seed) % CLOSING_ONE_IN == 0;
+}
+
+void draw_schedule(struct sim_world *w, const struct sim_shape *shape,
+		   const struct sim_run_opts *opts, struct fault_opts *ret_faults)
+{
+	bool swarms = !few_kinds(opts->kinds);
+
+	*ret_faults = (struct fault_opts){0};
+	ret_faults->count = (unsigned)sim_between(w, 3, 8) * (swarms ? SWARM_FAULTS : 1);
+	ret_faults->gap_ns = draw_gap_ns(w, shape, opts) / (swarms ? SWARM_RATE : 1);
+	ret_faults->kinds = draw_kinds(w, opts->kinds);
+	if (swarms && sim_chance(w, 900))
+		ret_faults->swarm = (unsigned)sim_between(w, 3, 9);
+}
+
+/* 32 bits of microseconds or milliseconds, or 31 of milliseconds, run out during the faults. */
+uint64_t draw_uptime_ns(struct sim_world *w)
+{
+	static const uint64_t wraps_ns[] = {SIM_US << 32, SIM_MS << 31, SIM_MS << 32, SIM_MS << 32};
+	uint64_t wrap_ns = wraps_ns[sim_below(w, 4)];
+
+	if (!sim_chance(w, 250))
+		return 0;
+	w->n.clock_wraps++;
+	return wrap_ns - sim_between(w, 2 * SIM_S, 8 * SIM_S);
 }
 
 struct sim_shape draw_shape(struct sim_world *w, const struct sim_run_opts *opts)

@@ -6,11 +6,14 @@
 #include "tests/sim/run.h"
 
 bool few_kinds(uint64_t kinds);
-uint64_t draw_kinds(struct sim_world *w, uint64_t allowed);
+bool has_closing_scenarios(const struct sim_run_opts *opts);
 bool has_caches(const struct sim_run_opts *opts);
 enum sim_layout layout_of(const struct sim_run_opts *opts);
-uint64_t draw_gap_ns(struct sim_world *w, const struct sim_shape *shape,
-		     const struct sim_run_opts *opts);
+/* Sets the count, gap, kinds and swarm, and clears the rest. */
+void draw_schedule(struct sim_world *w, const struct sim_shape *shape,
+		   const struct sim_run_opts *opts, struct fault_opts *ret_faults);
+/* For sim_world.uptime_ns. */
+uint64_t draw_uptime_ns(struct sim_world *w);
 struct sim_shape draw_shape(struct sim_world *w, const struct sim_run_opts *opts);
 
 #endif

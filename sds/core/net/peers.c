@@ -41,6 +41,7 @@ void preq_init(struct sds *s, struct sds_preq *preq, void *owner)
 		s->preq = ash_xrealloc(s->preq, s->preq_room * sizeof(*s->preq));
 	}
 	preq->index = s->preqs;
+	preq->seq = s->cfg.first_number;
 	s->preq[s->preqs++] = preq;
 }
 

@@ -658,6 +658,7 @@ void pg_drop_all(struct sds *s)
 void pg_init(struct sds_pg *pg, struct sds *s, struct sds_pool *pool, uint32_t at)
 {
 	*pg = (struct sds_pg){.s = s, .pool = pool, .pg = at, .row.primary = ASH_NO_PRIMARY};
+	pg->change_number = s->cfg.first_number;
 	pg->timer.fn = on_ready;
 	ash_list_init(&pg->local);
 	ash_list_init(&pg->unrest);

@@ -129,6 +129,17 @@ static uint16_t draw_paths(struct sim_world *w, unsigned of_1000)
 	return (uint16_t)(UINT16_MAX - sim_below(w, 6));
 }
 
+/* Half of the processes of an aged cluster are about to wrap a signed or an unsigned counter. */
+static uint32_t draw_first_number(struct sim_world *w)
+{
+	uint32_t last;
+
+	if (!w->uptime_ns || sim_chance(w, 500))
+		return 0;
+	last = sim_chance(w, 700) ? UINT32_MAX : INT32_MAX;
+	return last - (uint32_t)sim_below(w, 40);
+}
+
 void sim_sds_start(struct sim_sds *s)
 {
 	struct sim_world *w = s->c->w;
@@ -150,6 +161,7 @@ void sim_sds_start(struct sim_sds *s)
 	memcpy(cfg.boot_id, s->boot_id, 16);
 	sim_draw_bytes(w, cfg.session, 16);
 	cfg.paths_used = draw_paths(w, 150);
+	cfg.first_number = draw_first_number(w);
 	cfg.equal_ms = equal_ms[sim_below(w, 4)];
 	cfg.idle_probes = cfg.session[0] % 2; /* so that peers become dormant in a small cluster */
 	cfg.idle_chunk_ms = idle_chunk_ms[cfg.session[1] % 4]; /* so that replicas differ in form */
@@ -214,6 +226,7 @@ void sim_sdc_start(struct sim_sdc *s)
 	cfg.lists_short_discards = s->c->shape.range_discards;
 	/* Of two with one GUID only the newer may go on when they are. */
 	cfg.paths_used = draw_paths(w, s->c->shape.twin ? 800 : 150);
+	cfg.first_number = draw_first_number(w);
 	memcpy(id.uuid, s->guid, 16);
 	memcpy(id.session, &cfg.session, 8);
 	s->ctl = sim_ctl_new(s->c->mdm, s->p, &id);

@@ -64,6 +64,7 @@ uint64_t fault_pick_block(struct faults *f, struct sim_disk *disk)
 	sim_trace(f->c->w, "event=damage disk=%s offset=%llu volume=%u lba=%llu",
 		  sim_disk_path(disk), (unsigned long long)at, volume, (unsigned long long)lba);
 	load_note_damage(f->load, volume, lba);
+	fault_rot_damaged(f, volume, lba);
 	return at;
 }
 
@@ -82,8 +83,7 @@ void fault_medium_error(struct faults *f)
 	}
 }
 
-/* Was it forced to the medium, and the disk takes it when it is not, then the cache is gone. */
-static void may_lose_cache(struct faults *f, const struct sim_disk *disk)
+void fault_disk_loses_cache(struct faults *f, const struct sim_disk *disk)
 {
 	for (unsigned i = 0; i < f->c->shape.sdss; i++)
 		for (unsigned d = 0; d < f->c->shape.disks; d++)
@@ -116,8 +116,9 @@ static bool refuses(void *arg, const struct sim_disk *disk, const struct ash_dis
 		return false;
 	f->refusals--;
 	f->c->w->n.write_error++;
+	/* Was it forced to the medium, and the disk takes it when it is not, the cache is gone. */
 	if (op->fua)
-		may_lose_cache(f, disk);
+		fault_disk_loses_cache(f, disk);
 	expect_refusals(f, op);
 	return true;
 }
@@ -145,6 +146,7 @@ void fault_write_error(struct faults *f, struct sim_disk *disk)
 		return;
 	}
 	f->refusals += (unsigned)sim_between(w, 1, 4);
+	sim_trace(w, "event=refuse_writes disk=%s", sim_disk_path(disk));
 	sim_disk_refuse(disk, w->now + 100 * SIM_MS + sim_below(w, 3 * SIM_S), refuses, f);
 }
 
@@ -239,8 +241,8 @@ void fault_pull_disk(struct faults *f, struct sim_sds *s)
 
 void fault_disk_init(struct faults *f)
 {
-	const uint64_t kinds =
-		1ull << FAULT_PULL_DISK | 1ull << FAULT_META_ERROR | 1ull << FAULT_WRITE_ERROR;
+	const uint64_t kinds = 1ull << FAULT_PULL_DISK | 1ull << FAULT_META_ERROR |
+			       1ull << FAULT_WRITE_ERROR | 1ull << FAULT_FLUSH_ERROR;
 
 	f->plug.fn = on_plug;
 	f->look.fn = on_look;

@@ -116,6 +116,7 @@ void fault_meta_error(struct faults *f, struct sim_sds *s)
 		sim_disk_fail(s->disk[m->disk], fails, m);
 	}
 	m->left += (unsigned)sim_between(w, 1, 3);
+	sim_trace(w, "event=meta_errors sds=%s left=%u", m->s->host.name, m->left);
 }
 
 void faults_wear_journal(struct faults *f, struct sim_sds *s)

@@ -2,6 +2,7 @@
 /* Data network and control channels: who does not hear whom, and what comes late. */
 #include <string.h>
 
+#include "common/shared/client/verdict.h"
 #include "tests/sim/faults/cut_off.h"
 #include "tests/sim/faults/faults_int.h"
 
@@ -234,6 +235,24 @@ void fault_reports_late(struct faults *f, struct sim_sds *s)
 	sim_ctl_hold(s->ctl, w->now + ns);
 }
 
+/* A client gives up after ASH_MISMATCHES_MAX for one request, which all hosts could add to. */
+void fault_corrupt(struct faults *f, struct sim_sds *s)
+{
+	struct sim_cluster *c = f->c;
+	const struct sim_host *from = &s->host;
+	unsigned pending = 0;
+
+	if (sim_chance(c->w, 250))
+		from = &c->sdc[sim_below(c->w, c->shape.sdcs)].host;
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++)
+		pending += c->fabric.corruptions[i];
+	if (pending >= ASH_MISMATCHES_MAX - 1)
+		return;
+	c->fabric.corruptions[from->index] +=
+		(unsigned)sim_between(c->w, 1, ASH_MISMATCHES_MAX - 1 - pending);
+	sim_trace(c->w, "event=corrupts from=%s", from->name);
+}
+
 /* ------------------------------------------------------------ life */
 
 void fault_net_init(struct faults *f)
@@ -247,6 +266,7 @@ void fault_net_heal(struct faults *f)
 	sim_net_disarm(&f->c->fabric);
 	sim_cancel(f->c->w, &f->heal_cut);
 	memset(f->c->fabric.slow_until, 0, sizeof(f->c->fabric.slow_until));
+	memset(f->c->fabric.corruptions, 0, sizeof(f->c->fabric.corruptions));
 	f->c->fabric.far_until = 0;
 	memset(f->c->fabric.link, 0, sizeof(f->c->fabric.link));
 }

@@ -37,6 +37,7 @@ void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, u
 	medium_flip(sim_disk_medium(disk), offset / SIM_PAGE, &rot->flip);
 	f->rots++;
 	f->c->w->n.bitrot++;
+	fault_rot_damaged(f, volume, lba);
 }
 
 static bool was_being_written(struct faults *f, const struct rot_pg *pg, const struct rot *rot)
@@ -55,6 +56,14 @@ static void take_back_from_witness(struct faults *f, uint32_t group)
 		    load_is_damaged_twice(f->load, rot->volume, rot->lba) &&
 		    was_being_written(f, &f->rot_pg[group], rot))
 			medium_unflip(sim_disk_medium(rot->disk), &rot->flip);
+}
+
+void fault_rot_damaged(struct faults *f, unsigned volume, uint64_t lba)
+{
+	uint32_t group = group_at(f->c, volume, lba);
+
+	if (group != UINT32_MAX && f->rot_pg[group].testifies)
+		take_back_from_witness(f, group);
 }
 
 static void take_back(struct faults *f, uint32_t group)
@@ -86,8 +95,9 @@ void fault_rot_beware(struct faults *f, enum fault_kind kind)
 void fault_rot_regrouped(struct faults *f, uint32_t to, uint32_t from, bool merged)
 {
 	bool restarted = f->rot_pg[from].restarted || (merged && f->rot_pg[to].restarted);
+	bool testifies = f->rot_pg[from].testifies || (merged && f->rot_pg[to].testifies);
 
-	f->rot_pg[to] = (struct rot_pg){f->rot_pg[from].outage_ns, restarted, false};
+	f->rot_pg[to] = (struct rot_pg){f->rot_pg[from].outage_ns, restarted, false, testifies};
 	if (restarted)
 		take_back(f, to);
 }
@@ -128,12 +138,13 @@ void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 	for (unsigned i = 0; i < row->replicas; i++)
 		in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
 	if (in_sync > 1)
-		pg->restarted = pg->witnessed = false;
+		pg->restarted = pg->witnessed = pg->testifies = false;
 	if (!in_sync && old->primary != ASH_NO_PRIMARY)
 		pg->outage_ns = f->c->w->now;
 	if (in_sync != 1 || row->primary == ASH_NO_PRIMARY || !restarts(row, old))
 		return;
 	if (row->replica[row->primary].sds != f->c->sds[f->rot_sds].id) {
+		pg->testifies = true;
 		take_back_from_witness(f, group);
 		return;
 	}

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/cluster/layout.h"
@@ -10,6 +11,8 @@
 #include "tests/sim/faults/multipath.h"
 
 #define SECOND_WITHIN (6 * SIM_S)
+#define SWARM_TRIES 4	    /* to find a kind that has an effect now */
+#define SWARM_WEIGHT_MAX 12 /* the larger weights make up for kinds that seldom apply */
 
 /* @second: how gladly it comes as the second of two, when the system is busy with the first. */
 static const struct {
@@ -22,6 +25,7 @@ static const struct {
 	[FAULT_LOSS] = {"loss", 20, 6},
 	[FAULT_ALL_CRASH] = {"all_crash", 4, 1},
 	[FAULT_ALL_POWER] = {"all_power", 6, 1},
+	[FAULT_ACK_POWER] = {"ack_power", 40, 6},
 	[FAULT_PAIR_CRASH] = {"pair_crash", 8, 2},
 	[FAULT_HALF_WRITE] = {"half_write", 6, 14},
 	[FAULT_SLOW_DEATH] = {"slow_death", 6, 4},
@@ -33,12 +37,14 @@ static const struct {
 	[FAULT_NET_SLOW] = {"net_slow", 5, 2},
 	[FAULT_FAR] = {"far", 1, 0},
 	[FAULT_HOLD] = {"hold", 6, 6},
+	[FAULT_CORRUPT] = {"corrupt", 24, 10},
 	[FAULT_SLOW_DISK] = {"slow_disk", 6, 2},
 	[FAULT_STUCK_DISK] = {"stuck_disk", 5, 2},
 	[FAULT_PULL_DISK] = {"pull_disk", 8, 8},
 	[FAULT_MEDIUM_ERROR] = {"medium_error", 6, 0},
 	[FAULT_WRITE_ERROR] = {"write_error", 8, 8},
 	[FAULT_META_ERROR] = {"meta_error", 8, 8},
+	[FAULT_FLUSH_ERROR] = {"flush_error", 30, 12},
 	[FAULT_BITROT] = {"bitrot", 6, 0},
 	[FAULT_MDM_UNREACHABLE] = {"mdm_unreachable", 5, 2},
 	[FAULT_MDM_STALL] = {"mdm_stall", 5, 2},
@@ -283,6 +289,9 @@ static void net_fault(struct faults *f, enum fault_kind kind, const struct subje
 	case FAULT_HOLD:
 		fault_hold(f, x);
 		break;
+	case FAULT_CORRUPT:
+		fault_corrupt(f, one);
+		break;
 	case FAULT_ROWS_LATE:
 		fault_rows_late(f, one);
 		break;
@@ -427,14 +436,27 @@ static void pause_fault(struct faults *f, enum fault_kind kind, const struct sub
 		pauses_start_random(&f->pauses, f->c);
 }
 
-/* @quick: one that crashes is back at once. */
-static void happen(struct faults *f, enum fault_kind kind, const struct subject *x, bool quick)
+static void staged_crash(struct faults *f, enum fault_kind kind, const struct subject *x)
 {
-	struct sim_world *w = f->c->w;
-	struct sim_sds *one = x->o && sim_chance(w, 400) ? x->o : x->p;
+	if (kind == FAULT_ACK_POWER)
+		fault_ack_power(f);
+	else if (kind == FAULT_PAIR_CRASH)
+		fault_pair_crash(f, x);
+	else if (kind == FAULT_HALF_WRITE)
+		fault_half_write(f, x);
+	else if (kind == FAULT_DIVERGE)
+		fault_diverge(f);
+	else if (kind == FAULT_SLOW_DEATH)
+		fault_slow_death(f, x);
+	else
+		fault_all_crash(f, kind == FAULT_ALL_POWER);
+}
 
-	sim_trace(w, "event=fault kind=%s", kinds[kind].name);
-	fault_rot_beware(f, kind);
+/* @quick: one that crashes is back at once. */
+static void inject(struct faults *f, enum fault_kind kind, const struct subject *x, bool quick)
+{
+	struct sim_sds *one = x->o && sim_chance(f->c->w, 400) ? x->o : x->p;
+
 	switch (kind) {
 	case FAULT_SDS_CRASH:
 	case FAULT_SDS_POWER:
@@ -445,19 +467,15 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 		break;
 	case FAULT_ALL_CRASH:
 	case FAULT_ALL_POWER:
-		fault_all_crash(f, kind == FAULT_ALL_POWER);
-		break;
+	case FAULT_ACK_POWER:
 	case FAULT_PAIR_CRASH:
-		fault_pair_crash(f, x);
-		break;
 	case FAULT_HALF_WRITE:
-		fault_half_write(f, x);
-		break;
 	case FAULT_DIVERGE:
-		fault_diverge(f);
-		break;
 	case FAULT_SLOW_DEATH:
-		fault_slow_death(f, x);
+		staged_crash(f, kind, x);
+		break;
+	case FAULT_FLUSH_ERROR:
+		fault_flush_error(f, x, one);
 		break;
 	case FAULT_OLD_REPORT:
 		fault_old_report(f, x);
@@ -511,6 +529,26 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 	}
 }
 
+/*
+ * Return: it had an effect, which shows as a line of the trace, a count or a new event. A fault has
+ * none if its victim is down already, or if its kind occurs only once in a seed.
+ */
+static bool happen(struct faults *f, enum fault_kind kind, const struct subject *x, bool quick)
+{
+	struct sim_world *w = f->c->w;
+	struct sim_counters before = w->n;
+	uint64_t hash, order = w->order;
+
+	sim_trace(w, "event=fault kind=%s", kinds[kind].name);
+	fault_rot_beware(f, kind);
+	hash = w->hash;
+	inject(f, kind, x, quick);
+	if (w->hash == hash && w->order == order && !memcmp(&before, &w->n, sizeof(before)))
+		return false;
+	w->n.faults++;
+	return true;
+}
+
 static bool has_sparse(const struct faults *f)
 {
 	for (unsigned v = 0; v < f->c->shape.volumes; v++)
@@ -521,9 +559,11 @@ static bool has_sparse(const struct faults *f)
 
 static unsigned weight_of(const struct faults *f, unsigned kind, bool second)
 {
-	if (!(f->opts.kinds & 1ull << kind))
+	if (!(f->drawn & 1ull << kind))
 		return 0;
-	return second ? kinds[kind].second : kinds[kind].weight;
+	if (second)
+		return kinds[kind].second;
+	return f->swarms ? MIN(kinds[kind].weight, SWARM_WEIGHT_MAX) : kinds[kind].weight;
 }
 
 /* FAULT_KINDS: none is allowed. */
@@ -542,6 +582,25 @@ static enum fault_kind draw_kind(struct faults *f, bool second)
 		at -= weight;
 	}
 	return FAULT_KINDS;
+}
+
+/*
+ * A few kinds meet each other and themselves far more often than in a mix of all. Every third
+ * choice is by the weight as a second fault, so each seed has some of both.
+ */
+static uint64_t draw_swarm(struct faults *f)
+{
+	uint64_t swarm = 0;
+
+	for (unsigned i = 0; i < f->opts.swarm; i++) {
+		enum fault_kind kind;
+
+		f->drawn = f->opts.kinds & ~swarm;
+		kind = draw_kind(f, i % 3 == 2);
+		if (kind != FAULT_KINDS)
+			swarm |= 1ull << kind;
+	}
+	return swarm ?: f->opts.kinds;
 }
 
 /* ------------------------------------------------------------ the second of two */
@@ -578,9 +637,8 @@ static void on_second(struct sim_event *event)
 	struct faults *f = sim_container(event, struct faults, second_event);
 	struct sim_world *w = f->c->w;
 
-	w->n.faults++;
-	w->n.second_faults++;
-	happen(f, f->second, &f->subject, sim_chance(w, 700));
+	if (happen(f, f->second, &f->subject, sim_chance(w, 700)))
+		w->n.second_faults++;
 }
 
 static void on_second_over(struct sim_event *event)
@@ -607,8 +665,9 @@ static void on_next(struct sim_event *event)
 		x = (struct subject){.p = f->aim, .o = x.o == f->aim ? x.p : x.o};
 	f->aim = NULL;
 	f->left--;
-	f->c->w->n.faults++;
-	happen(f, draw_kind(f, false), &x, false);
+	for (unsigned tries = f->swarms ? SWARM_TRIES : 1; tries; tries--)
+		if (happen(f, draw_kind(f, false), &x, false))
+			break;
 	expect_second(f);
 	if (f->left)
 		sim_in(f->c->w, &f->next, gap(f));
@@ -635,6 +694,10 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 		f->opts.kinds &= ~(1ull << FAULT_MIGRATE);
 	if (!opts->loss)
 		f->opts.kinds &= ~(1ull << FAULT_LOSS);
+	if (!c->shape.any_write_back)
+		f->opts.kinds &= ~(1ull << FAULT_FLUSH_ERROR);
+	f->drawn = draw_swarm(f);
+	f->swarms = opts->swarm;
 	f->left = f->opts.kinds ? opts->count : 0;
 	f->rot_pg = calloc(SIM_GROUPS_MAX, sizeof(*f->rot_pg));
 	f->rot_sds = (unsigned)sim_below(c->w, c->shape.sdss);
@@ -645,6 +708,7 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	fault_sds_init(f);
 	fault_disk_init(f);
 	fault_meta_init(f);
+	fault_durability_init(f);
 	fault_cache_init(f);
 	fault_net_init(f);
 	fault_report_init(f);
@@ -670,6 +734,7 @@ static void stop(struct faults *f)
 	fault_sds_cancel(f);
 	fault_exit_cancel(f);
 	fault_meta_cancel(f);
+	fault_durability_cancel(f);
 	fault_cache_cancel(f);
 	fault_report_cancel(f);
 	fault_roles_cancel(f);

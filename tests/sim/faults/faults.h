@@ -16,6 +16,7 @@ enum fault_kind {
 	FAULT_LOSS,
 	FAULT_ALL_CRASH,
 	FAULT_ALL_POWER,
+	FAULT_ACK_POWER,
 	FAULT_PAIR_CRASH,
 	FAULT_HALF_WRITE,
 	FAULT_SLOW_DEATH,
@@ -27,12 +28,14 @@ enum fault_kind {
 	FAULT_NET_SLOW,
 	FAULT_FAR,
 	FAULT_HOLD,
+	FAULT_CORRUPT,
 	FAULT_SLOW_DISK,
 	FAULT_STUCK_DISK,
 	FAULT_PULL_DISK,
 	FAULT_MEDIUM_ERROR,
 	FAULT_WRITE_ERROR,
 	FAULT_META_ERROR,
+	FAULT_FLUSH_ERROR,
 	FAULT_BITROT,
 	FAULT_MDM_UNREACHABLE,
 	FAULT_MDM_STALL,
@@ -74,12 +77,15 @@ enum fault_kind {
 	FAULT_KINDS,
 };
 
+_Static_assert(FAULT_KINDS < 64, "sets of kinds are 64-bit masks");
+
 struct faults;
 
 struct fault_opts {
 	unsigned count;	   /* how many happen */
 	uint64_t gap_ns;   /* typical pause between two */
 	uint64_t kinds;	   /* bit per fault_kind */
+	unsigned swarm;	   /* only so many of @kinds are drawn; 0: all */
 	struct loss *loss; /* of FAULT_LOSS; NULL = none in this seed */
 	bool drills;	   /* they fail devices too */
 	struct fleet *fleet;

@@ -95,6 +95,7 @@ struct rot_pg {
 	uint64_t outage_ns; /* when it lost its last replica */
 	bool restarted;	    /* the SDS with the corruption serves it alone */
 	bool witnessed;	    /* and can ask a witness */
+	bool testifies;	    /* or another SDS does, whose witness it may be */
 };
 
 struct faults {
@@ -103,15 +104,19 @@ struct faults {
 	struct checks *checks;
 	struct change *change;
 	struct fault_opts opts;
+	uint64_t drawn; /* the kinds of this seed, out of opts.kinds */
+	bool swarms;	/* they are a few */
 	unsigned left;
 	bool healed;
-	struct sim_sds *aim; /* of the next fault; NULL: any */
-	unsigned rot_sds;    /* its disks corrupt data silently, but keep their checksum pages */
+	bool awaits_promise;	    /* for a power cut */
+	struct sim_sds *stays_dark; /* after that; NULL: all return at random times */
+	struct sim_sds *aim;	    /* of the next fault; NULL: any */
+	unsigned rot_sds; /* its disks corrupt data silently, but keep their checksum pages */
 	struct rot rot[ROTS_MAX];
 	unsigned rots;
 	struct regroup regroup;
 	struct rot_pg *rot_pg; /* by sim_group() */
-	struct sim_event next, heal_cut;
+	struct sim_event next, heal_cut, power_cut;
 	/* A client that dies, and returns. */
 	struct sim_event sdc_death, sdc_return;
 	struct sim_sdc *away;
@@ -182,6 +187,13 @@ void fault_rows_late(struct faults *f, struct sim_sds *s);
 void fault_miss_rows(struct faults *f, struct sim_sds *s);
 void fault_miss_layout(struct faults *f, struct sim_sds *s);
 void fault_reports_late(struct faults *f, struct sim_sds *s);
+void fault_corrupt(struct faults *f, struct sim_sds *s);
+
+/* fault_durability.c */
+void fault_durability_init(struct faults *f);
+void fault_durability_cancel(struct faults *f);
+void fault_flush_error(struct faults *f, const struct subject *x, struct sim_sds *one);
+void fault_ack_power(struct faults *f); /* of all SDSs, after the next FUA write or flush */
 
 /* fault_report.c */
 void fault_report_init(struct faults *f);
@@ -211,7 +223,8 @@ void fault_cache_free(struct faults *f);
 bool fault_is_no_client_data(void *arg, const uint8_t page[SIM_PAGE]); /* @arg: struct faults */
 /* The offset of some client data, which the checker now takes for damaged; UINT64_MAX: none. */
 uint64_t fault_pick_block(struct faults *f, struct sim_disk *disk);
-void fault_rot_disk(struct faults *f, struct sim_disk *disk); /* one of f->rot_sds */
+void fault_rot_disk(struct faults *f, struct sim_disk *disk);		    /* one of f->rot_sds */
+void fault_disk_loses_cache(struct faults *f, const struct sim_disk *disk); /* tells the checks */
 void fault_disk_init(struct faults *f);
 void fault_disk_heal(struct faults *f); /* what was pulled out is back */
 void fault_pull_disk(struct faults *f, struct sim_sds *s);
@@ -221,6 +234,8 @@ void fault_bitrot(struct faults *f);
 /* fault_rot.c */
 void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, unsigned volume,
 		     uint64_t lba);
+/* A replica of that block has been damaged in any way. */
+void fault_rot_damaged(struct faults *f, unsigned volume, uint64_t lba);
 /* Another fault strikes, which may take witnesses away. */
 void fault_rot_beware(struct faults *f, enum fault_kind kind);
 void fault_rot_regrouped(struct faults *f, uint32_t to, uint32_t from, bool merged);

@@ -45,6 +45,14 @@ void load_twin_loses(struct load *load, unsigned volume);
 bool load_twin_leaves(struct load *load, unsigned volume);
 bool load_twin_over(struct load *load, unsigned volume);
 
+/*
+ * @fn is called once, when the next such promise of durability is acknowledged; NULL cancels that.
+ * The client then reads back what was promised, before anything overwrites it.
+ */
+enum load_promise { LOAD_FUA, LOAD_FLUSH };
+void load_await_promise(struct load *load, enum load_promise promise,
+			void (*fn)(void *arg, unsigned volume, uint64_t lba), void *arg);
+
 /* No new I/Os; in flight ones go on. And back. */
 void load_pause(struct load *load, bool paused);
 /* Many more of them, spread over @ns. */

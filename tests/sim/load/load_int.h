@@ -15,6 +15,11 @@
 
 struct handle;
 
+struct range {
+	uint64_t lba;
+	uint32_t sectors;
+};
+
 /* One I/O at a time. */
 struct slot {
 	struct sdc_io io;
@@ -25,6 +30,7 @@ struct slot {
 	struct hist_op *op;
 	uint64_t skipped_before; /* sdc_stats.skipped_chunks when it began */
 	bool discards_again;
+	struct range rereads; /* its next I/O, unless empty */
 	uint64_t began_ns;
 	uint8_t *data;
 	struct iovec iov[3];
@@ -57,6 +63,7 @@ struct handle {
 	struct sim_item item; /* opens or closes, in a turn of the client */
 	unsigned depth;	      /* slots beyond load_opts.depth are greedy */
 	uint64_t completed_ns;
+	struct range last_write;
 	struct slot *slot; /* depth of them, the last is for whole reads */
 	uint64_t read_at;  /* whole read: next sector, UINT64_MAX = not running */
 	bool overwrites;   /* that pass writes the lost blocks instead */
@@ -72,6 +79,9 @@ struct load {
 	uint64_t done, begun;
 	bool paused, lied;
 	bool surges; /* greedy slots are active */
+	enum load_promise awaited;
+	void (*on_promise)(void *arg, unsigned volume, uint64_t lba);
+	void *on_promise_arg;
 	struct room_watch room;
 	enum { EMPTY, FILL, FULL, DRAIN } fill;
 	uint64_t fill_chunk;

@@ -201,6 +201,12 @@ static void draw_io(struct slot *s)
 		hk = set_fill(s, &lba, &n);
 	} else if (is_greedy(s)) {
 		hk = set_greedy(s, &lba, &n);
+	} else if (s->rereads.sectors &&
+		   s->rereads.lba + s->rereads.sectors <= known_sectors(s->handle)) {
+		hk = set_kind(s, READS_FROM);
+		lba = s->rereads.lba;
+		n = s->rereads.sectors;
+		s->rereads.sectors = 0;
 	} else {
 		hk = set_kind(s, draw_kind(s->handle));
 		if (!draw_range_discard(s, &hk, &lba, &n) && hk != HIST_FLUSH)
@@ -283,6 +289,30 @@ static uint64_t skipped_chunks(const struct handle *h)
 	return stats.skipped_chunks;
 }
 
+void load_await_promise(struct load *load, enum load_promise promise,
+			void (*fn)(void *arg, unsigned volume, uint64_t lba), void *arg)
+{
+	load->awaited = promise;
+	load->on_promise = fn;
+	load->on_promise_arg = arg;
+}
+
+static void note_success(struct slot *s)
+{
+	struct handle *h = s->handle;
+	struct load *load = h->load;
+	bool is_write = s->op->kind == HIST_WRITE;
+
+	if (is_write)
+		h->last_write = (struct range){s->op->lba, s->op->sectors};
+	if (!load->on_promise ||
+	    !(load->awaited == LOAD_FUA ? is_write && s->io.fua : s->op->kind == HIST_FLUSH))
+		return;
+	s->rereads = h->last_write;
+	load->on_promise(load->on_promise_arg, h->volume, h->last_write.lba);
+	load->on_promise = NULL;
+}
+
 static void io_done(struct sdc_io *io, int status)
 {
 	struct slot *s = sim_container(io, struct slot, io);
@@ -317,6 +347,8 @@ static void io_done(struct sdc_io *io, int status)
 		w->n.discards_skipping += skipped_chunks(h) > s->skipped_before;
 	if (!status && h->rival)
 		load_served(s);
+	if (!status)
+		note_success(s);
 	hist_end(load->c->history, s->op, status, s->data, status == -ESHUTDOWN || late);
 	if (late) {
 		w->n.io_timeout++;

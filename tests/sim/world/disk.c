@@ -69,6 +69,8 @@ struct sim_disk {
 	void *refuses_arg, *worn_out_arg;
 	bool (*fails)(void *arg, unsigned kind, uint64_t offset, uint64_t bytes);
 	void *fails_arg;
+	void (*flush_failed)(void *arg, struct sim_disk *disk);
+	void *flush_failed_arg;
 };
 
 /* ------------------------------------------------------------ operations */
@@ -142,8 +144,12 @@ static bool failed(struct sim_disk *disk, struct io *io)
 {
 	unsigned kind = io->op->kind;
 
-	if (!disk->fails || !disk->fails(disk->fails_arg, kind, io->offset, io->bytes))
+	if (kind == ASH_DISK_FLUSH && disk->flush_failed) {
+		disk->flush_failed(disk->flush_failed_arg, disk);
+		disk->flush_failed = NULL;
+	} else if (!disk->fails || !disk->fails(disk->fails_arg, kind, io->offset, io->bytes)) {
 		return false;
+	}
 	if (kind == ASH_DISK_WRITE)
 		tear(io);
 	else if (kind == ASH_DISK_FLUSH)
@@ -602,6 +608,13 @@ void sim_disk_fail(struct sim_disk *disk,
 {
 	disk->fails = fails;
 	disk->fails_arg = arg;
+}
+
+void sim_disk_fail_flush(struct sim_disk *disk, void (*warn)(void *arg, struct sim_disk *disk),
+			 void *arg)
+{
+	disk->flush_failed = warn;
+	disk->flush_failed_arg = arg;
 }
 
 bool sim_disk_is_open(const struct sim_disk *disk)

@@ -53,6 +53,10 @@ void sim_disk_refuse(struct sim_disk *disk, uint64_t until,
 void sim_disk_fail(struct sim_disk *disk,
 		   bool (*fails)(void *arg, unsigned kind, uint64_t offset, uint64_t bytes),
 		   void *arg);
+/* The next flush fails as with sim_disk_fail(), and @warn hears of it first. NULL: it does not.
+ */
+void sim_disk_fail_flush(struct sim_disk *disk, void (*warn)(void *arg, struct sim_disk *disk),
+			 void *arg);
 bool sim_disk_is_open(const struct sim_disk *disk);
 /* From now on it answers nothing, also after a loss of power; or it does again. */
 void sim_disk_die(struct sim_disk *disk, bool dead);

@@ -40,7 +40,9 @@ struct sim_fabric {
 	unsigned stall_chance; /* of 1000 departures: the connection stalls */
 	unsigned place_chance; /* of 1000 data replies: asks on_place */
 	bool canary_repl;      /* now and then a replicated write is answered and not delivered */
-	struct sim_conn *all;  /* every connection, for faults */
+	/* So many of a host's next checksummed payloads arrive with a flipped bit. */
+	unsigned corruptions[SIM_HOSTS_MAX];
+	struct sim_conn *all; /* every connection, for faults */
 	struct sim_link link[SIM_HOSTS_MAX][SIM_NETWORKS];
 	bool has_rdma[SIM_HOSTS_MAX];
 	bool bad_links;		     /* a changing part of the links is slow or lossy */

@@ -49,6 +49,7 @@ struct sim_conn {
 	uint64_t left, arrived; /* messages: on their way or there; known to be there */
 	uint64_t held_until;	/* what leaves before that arrives after it */
 	unsigned trap;		/* the connection breaks at this end after that many departures */
+	uint64_t corrupt_tag;	/* of the last request that arrives corrupt; 0: none */
 	struct ash_buf_waiter waiter;
 };
 

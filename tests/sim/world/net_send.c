@@ -152,6 +152,47 @@ static void cross_queues(const struct sim_conn *c, const struct ash_msg *m, stru
 	memcpy(k->payload, &wire, sizeof(wire));
 }
 
+/* As a bad adapter or switch does: in the data or in a checksum. TLS would reject the record. */
+static void corrupt(const struct sim_conn *c, const struct ash_msg *m, struct packet *k)
+{
+	unsigned *left = &c->f->corruptions[c->from->index];
+	struct sim_world *w = c->f->w;
+	uint32_t at, block;
+	uint8_t bit;
+
+	if (!*left || !k->crcs || !k->data_bytes || k->key || !sim_chance(w, 300))
+		return;
+	(*left)--;
+	w->n.corrupted_messages++;
+	if (c->peer && !(m->h.flags & ASH_F_REPLY))
+		c->peer->corrupt_tag = m->h.tag;
+	bit = (uint8_t)(1U << sim_below(w, 8));
+	at = (uint32_t)sim_below(w, k->data_bytes);
+	block = at / ASH_BLOCK_BYTES;
+	sim_trace(w, "event=corrupt from=%s to=%s op=%u flags=%#x", c->from->name, c->to->name,
+		  m->h.op, m->h.flags);
+	if (sim_chance(w, 150)) {
+		k->payload[sim_below(w, k->crcs * 4)] ^= bit;
+	} else if (block < ASH_CHUNK_BLOCKS && ash_bit_get(k->uniform, block)) {
+		k->repeated[block] ^= bit;
+	} else {
+		for (uint32_t i = 0; i < block && i < ASH_CHUNK_BLOCKS; i++)
+			at -= ash_bit_get(k->uniform, i) ? ASH_BLOCK_BYTES : 0;
+		k->payload[k->crcs * 4 + at] ^= bit;
+	}
+}
+
+/* The damage would mostly be overwritten or repaired before a read met it. */
+static void check_reply(struct sim_conn *c, const struct ash_hdr *h)
+{
+	if (!c->corrupt_tag || !(h->flags & ASH_F_REPLY) || h->tag != c->corrupt_tag)
+		return;
+	c->corrupt_tag = 0;
+	if (h->status == ASH_ST_OK)
+		sim_fail(c->f->w, "checksum", "%s has accepted a corrupt payload of op %u",
+			 c->p->name, h->op);
+}
+
 static void transmit(struct sim_conn *c, const struct ash_msg *m)
 {
 	struct sim_conn *to = c->peer;
@@ -163,6 +204,8 @@ static void transmit(struct sim_conn *c, const struct ash_msg *m)
 	k->key = m->backend[0];
 	sim_net_inspect(c, &m->h, k->key, false);
 	cross_queues(c, m, k);
+	check_reply(c, &m->h);
+	corrupt(c, m, k);
 
 	if (!to || to->state == CLOSED || to->state == BROKEN) {
 		free(k); /* into the void; this end hears of it later */

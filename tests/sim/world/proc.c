@@ -15,7 +15,7 @@ uint64_t sim_host_clock(const struct sim_host *host)
 			       : host->w->now - (host->stands_until - host->stands_from);
 	int64_t ran = (int64_t)(now - host->stood_ns - host->booted_at);
 
-	return (uint64_t)(SIM_S + (uint64_t)(ran + ran / 1000 * host->drift_ppm / 1000));
+	return SIM_S + host->uptime_ns + (uint64_t)(ran + ran / 1000 * host->drift_ppm / 1000);
 }
 
 uint64_t sim_host_read(struct sim_host *host)
@@ -38,14 +38,15 @@ void sim_host_stand(struct sim_host *host, uint64_t for_ns)
 static uint64_t world_time(const struct sim_host *host, uint64_t local)
 {
 	uint64_t stood = host->stood_ns + (host->stands_until - host->stands_from);
+	uint64_t origin = SIM_S + host->uptime_ns;
 	unsigned __int128 ran;
 
-	if (local <= SIM_S)
+	if (local <= origin)
 		return host->booted_at + stood;
-	ran = (unsigned __int128)(local - SIM_S) * 1000000u;
+	ran = (unsigned __int128)(local - origin) * 1000000u;
 	ran = ran / (uint64_t)(1000000 + host->drift_ppm) + 2000;
 	if (host->drift_ppm == 0)
-		ran = local - SIM_S;
+		ran = local - origin;
 	if (ran > UINT64_MAX / 4)
 		return UINT64_MAX / 2;
 	return host->booted_at + stood + (uint64_t)ran;
@@ -55,6 +56,7 @@ void sim_host_boot(struct sim_host *host)
 {
 	host->powered = true;
 	host->booted_at = host->w->now;
+	host->uptime_ns = host->boots ? 0 : host->w->uptime_ns;
 	host->boots++;
 	host->read_ns = 0;
 	host->stands_from = host->stands_until = host->stood_ns = 0;

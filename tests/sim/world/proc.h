@@ -40,6 +40,7 @@ struct sim_host {
 	uint32_t index; /* last part of its address */
 	bool powered;
 	uint64_t booted_at;
+	uint64_t uptime_ns; /* added to its clock; see struct sim_world */
 	int64_t drift_ppm;
 	uint64_t boots;
 	uint64_t read_ns; /* newest time that anybody on it was told */

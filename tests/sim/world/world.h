@@ -54,6 +54,7 @@ struct sim_slot {
 	X(sds_power_loss)                                                                          \
 	X(all_power_loss)                                                                          \
 	X(all_crash)                                                                               \
+	X(ack_power_loss)                                                                          \
 	X(lost_writes)                                                                             \
 	X(torn_writes)                                                                             \
 	X(zombie_writes)                                                                           \
@@ -75,6 +76,7 @@ struct sim_slot {
 	X(old_paths)                                                                               \
 	X(late_messages)                                                                           \
 	X(net_stall)                                                                               \
+	X(corrupted_messages)                                                                      \
 	X(held_messages)                                                                           \
 	X(far)                                                                                     \
 	X(partition)                                                                               \
@@ -101,6 +103,7 @@ struct sim_slot {
 	X(medium_error)                                                                            \
 	X(write_error)                                                                             \
 	X(meta_error)                                                                              \
+	X(flush_error)                                                                             \
 	X(bitrot)                                                                                  \
 	X(rot_while_down)                                                                          \
 	X(rollback)                                                                                \
@@ -149,6 +152,7 @@ struct sim_slot {
 	X(mdm_failover)                                                                            \
 	X(proposal_lost)                                                                           \
 	X(mdm_snapshot)                                                                            \
+	X(clock_wraps)                                                                             \
 	X(wall_steps)                                                                              \
 	X(second_faults)                                                                           \
 	X(errors_seen)                                                                             \
@@ -233,7 +237,8 @@ struct sim_world {
 	char verdict[1024]; /* first violation */
 	uint64_t failed_at;
 	bool cancels_steps;
-	bool journal_worn; /* a device fails whenever its journal comes around to that place */
+	uint64_t uptime_ns; /* of each host at its first boot; 0: as after any other */
+	bool journal_worn;  /* a device fails whenever its journal comes around to that place */
 	uint64_t mdm_recoveries[2]; /* gone through, refused: in a scenario of their own */
 	struct sim_counters n;
 };

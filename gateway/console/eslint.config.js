@@ -2,7 +2,7 @@
 import js from "@eslint/js";
 import ts from "typescript-eslint";
 
-export default ts.config(js.configs.recommended, ts.configs.recommendedTypeChecked, {
+export default ts.config({ ignores: ["src/v1-schemas.ts"] }, js.configs.recommended, ts.configs.recommendedTypeChecked, {
   languageOptions: { parserOptions: { projectService: true } },
   rules: {
     eqeqeq: "error",

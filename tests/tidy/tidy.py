@@ -162,7 +162,7 @@ class Tidy:
             if path == "tests/system/combinations/README.md":
                 self.check_tests(path, text)
                 self.check_combinations(path, text)
-            if path == "common/health/advice.c":
+            if path == "common/health/codes.c":
                 self.check_advice(path, text)
             if path == "docs/reference/codes.md":
                 self.check_events(path, text)
@@ -274,7 +274,7 @@ class Tidy:
 
     def check_advice(self, path, text):
         """Only the last entry for a code takes effect."""
-        codes = re.findall(r'^\t\{"(\w+)",', text, re.M)
+        codes = re.findall(r'^\t\{\.code = "(\w+)",', text, re.M)
         for code in sorted({code for code in codes if codes.count(code) > 1}):
             self.say(path, 0, f"{code} has two entries")
 

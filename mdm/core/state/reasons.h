@@ -21,7 +21,7 @@ const char *mdm_pool_noun(const char *name);
 
 /**
  * mdm_reason_add() - append a reason to @q and raise its health to at least @severity.
- * @code: like "SDS_DOWN". Part of the CLI's interface: list it in docs/reference/codes.md, never
+ * @code: like "SDS_DOWN". Part of the CLI's interface: list it in common/health/codes.c, never
  * rename it.
  * @kind, @name: the object concerned, like "sds" and "sds1"; both NULL for the whole system.
  *

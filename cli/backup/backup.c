@@ -68,8 +68,7 @@ static bool is_late(void *arg)
 	       (r->transfer.args->timeout_given && !cli_left_ms(r->transfer.args));
 }
 
-/* restic would retry for 15 minutes. --timeout does not limit the reading of data that may follow.
- */
+/* restic would retry for 15 minutes. */
 static struct ash_error list_in_time(struct cli_repository *r)
 {
 	struct ash_error err;
@@ -101,7 +100,8 @@ struct ash_error cli_repository_open(struct cli_repository *r, const struct cli_
 	/* The user's own keys go only to a location that the user has typed. */
 	err = ash_repository_open(&r->repository, !r->target);
 	if (!ash_failed(&err))
-		err = cli_has(a, "replace") ? ash_repository_list(&r->repository) : list_in_time(r);
+		err = !strcmp(a->verb->verb, "list") ? list_in_time(r)
+						     : ash_repository_list(&r->repository);
 	if (ash_failed(&r->repository.catalog.doubt))
 		warn(NULL, r->repository.catalog.doubt.message);
 	return err;

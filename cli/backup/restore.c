@@ -387,7 +387,7 @@ static struct ash_error hold_backup(const struct cli_restore *r, struct ash_back
 	for (size_t i = 0; reply && i < reply->query->n_backup_targets; i++) {
 		const Pb__BackupTarget *t = reply->query->backup_targets[i];
 
-		if (!strcmp(t->repository, repository->location))
+		if (ash_backup_same_repository(t->repository, repository->location))
 			err = ash_backup_hold(repository->env, t->id, r->backup->id, ret_hold);
 	}
 	ash_pb_free(reply);

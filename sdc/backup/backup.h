@@ -61,11 +61,11 @@ struct ash_catalog {
 };
 
 /**
- * struct ash_ledger - the backups of one cluster that must exist. Each listing adds what it finds.
- * @ids: a set; NULL without the feature "backup-ledger".
+ * struct ash_logbook - the backups of one cluster that must exist. Each listing adds what it finds.
+ * @ids: a set; NULL without the feature "backup-logbook".
  * @is_new: the next listing also adds the backups of which it finds only files.
  */
-struct ash_ledger {
+struct ash_logbook {
 	const char *system;
 	json_t *ids;
 	bool is_new;
@@ -92,7 +92,7 @@ struct ash_repository {
 	char *fresh_cache;
 	char *settings[ASH_BACKUP_SETTINGS_MAX]; /* restic's whole environment */
 	struct ash_catalog catalog;
-	struct ash_ledger ledger;
+	struct ash_logbook logbook;
 };
 
 /* ---------------------------------------------------------------- secrets.c, restic.c */
@@ -112,17 +112,17 @@ struct ash_error ash_repository_create(struct ash_repository *r);
 /* Removes the locks of this daemon's dead processes, and expired ones. Precedes any writing. */
 struct ash_error ash_repository_unlock(struct ash_repository *r);
 
-/* ---------------------------------------------------------------- ledger.c */
+/* ---------------------------------------------------------------- logbook.c */
 
 /* Precedes the first listing. @system is borrowed. */
-void ash_ledger_open(struct ash_ledger *l, const char *system, const Pb__BackupTarget *target);
+void ash_logbook_open(struct ash_logbook *l, const char *system, const Pb__BackupTarget *target);
 /* Stops expecting @id, which the MDM must have released. */
-void ash_ledger_release(struct ash_ledger *l, const char *id);
+void ash_logbook_release(struct ash_logbook *l, const char *id);
 /* The ids that the catalog lacks, as a new array. */
-json_t *ash_ledger_missing(const struct ash_repository *r);
-/* Adds to @s what is missing, and what the ledger has gained since @target. */
-void ash_ledger_summarize(const struct ash_repository *r, const Pb__BackupTarget *target,
-			  Pb__BackupSummary *s);
+json_t *ash_logbook_missing(const struct ash_repository *r);
+/* Adds to @s what is missing, and what the logbook has gained since @target. */
+void ash_logbook_summarize(const struct ash_repository *r, const Pb__BackupTarget *target,
+			   Pb__BackupSummary *s);
 
 /* ---------------------------------------------------------------- catalog.c */
 
@@ -171,7 +171,7 @@ struct ash_error ash_manifest_read(struct ash_repository *r, const struct ash_ba
 				   json_t **ret_manifest);
 /* The volume's entry, if it has a valid size and at least one file; else NULL. */
 json_t *ash_manifest_volume(const json_t *manifest, uint64_t volume);
-/* For ash_pb_free(). NULL in a backup from before the feature "backup-ledger". */
+/* For ash_pb_free(). NULL in a backup from before the feature "backup-logbook". */
 Pb__BackupDefinitions *ash_manifest_definitions(const json_t *manifest);
 
 /* ---------------------------------------------------------------- restore.c */
@@ -217,7 +217,7 @@ bool ash_deletion_matches(const char *deletion, const struct ash_backup *b,
 void ash_catalog_select_expired(struct ash_catalog *c, const char *system, const Pb__Backups *state,
 				const Pb__BackupTarget *target);
 /*
- * Forgets those, which the ledger must have released, and then the files that no backup needs. No
+ * Forgets those, which the logbook must have released, and then the files that no backup needs. No
  * backup of @system may be running. Updates the catalog.
  */
 struct ash_error ash_repository_expire(struct ash_repository *r, const char *system);

@@ -35,11 +35,11 @@ void ash_repository_drop_cache(struct ash_repository *r);
  */
 void ash_lock_note_holder(const struct ash_repository *r, pid_t pid, bool may_hold);
 
-/* ---------------------------------------------------------------- ledger.c */
+/* ---------------------------------------------------------------- logbook.c */
 
-void ash_ledger_add(struct ash_ledger *l, const char *id);
-void ash_ledger_note_listing(struct ash_ledger *l, struct ash_catalog *c);
-bool ash_ledger_is_satisfied(const struct ash_repository *r);
+void ash_logbook_add(struct ash_logbook *l, const char *id);
+void ash_logbook_note_listing(struct ash_logbook *l, struct ash_catalog *c);
+bool ash_logbook_is_satisfied(const struct ash_repository *r);
 
 /* ---------------------------------------------------------------- restic.c */
 

@@ -267,7 +267,7 @@ static struct ash_error list_once(struct ash_repository *r)
 		return ash_failed(&err) ? err
 					: ash_error_make(ASH_E_STATE, "restic's list is not JSON");
 	ash_catalog_init(&r->catalog, listing);
-	ash_ledger_note_listing(&r->ledger, &r->catalog);
+	ash_logbook_note_listing(&r->logbook, &r->catalog);
 	/* restic exits with 0 in both cases. */
 	skipped = strstr(p.errors, "Ignoring \"");
 	if (skipped)

@@ -180,7 +180,7 @@ struct ash_error ash_repository_expire(struct ash_repository *r, const char *sys
 	if (!ash_failed(&err))
 		err = expire_manifests(r);
 	/* Any file may belong to a missing backup. */
-	if (ash_failed(&err) || !ash_ledger_is_satisfied(r))
+	if (ash_failed(&err) || !ash_logbook_is_satisfied(r))
 		return err;
 	files = unneeded_files(&r->catalog, system, released);
 	err = ash_restic_for_each(r, ASH_ARGS("forget"), files);

@@ -58,7 +58,7 @@ static struct ash_error confirm_count(struct ash_repository *r, size_t count)
 
 	if (ash_failed(&err) || ash_failed(&c->doubt))
 		return ash_failed(&err) ? err : c->doubt;
-	if (!ash_ledger_is_satisfied(r) || ash_catalog_has_damaged_backup(c))
+	if (!ash_logbook_is_satisfied(r) || ash_catalog_has_damaged_backup(c))
 		return ash_error_make(ASH_E_STATE,
 				      "a backup is missing or damaged, so nothing was deleted");
 	if (count != json_array_size(c->listing))

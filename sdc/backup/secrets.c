@@ -175,21 +175,6 @@ static struct ash_error read_file(struct ash_repository *r, const char *path)
 	return err;
 }
 
-static size_t length_without_slashes(const char *location)
-{
-	size_t length = strlen(location);
-
-	while (length > 1 && location[length - 1] == '/')
-		length--;
-	return length;
-}
-
-static bool same_location(const char *a, const char *b)
-{
-	return length_without_slashes(a) == length_without_slashes(b) &&
-	       !strncmp(a, b, length_without_slashes(a));
-}
-
 static struct ash_error find_file(struct ash_repository *r)
 {
 	const char *directory = getenv("ASHLAR_BACKUP_DIR") ?: DIRECTORY;
@@ -203,7 +188,7 @@ static struct ash_error find_file(struct ash_repository *r)
 	for (size_t i = 0; i < paths.gl_pathc && !found; i++) {
 		clear(r);
 		err = read_file(r, paths.gl_pathv[i]);
-		found = same_location(get(r, REPOSITORY), r->location);
+		found = ash_backup_same_repository(get(r, REPOSITORY), r->location);
 		if (ash_failed(&err) && !*get(r, REPOSITORY))
 			other = err;
 	}
@@ -265,6 +250,6 @@ void ash_repository_close(struct ash_repository *r)
 {
 	clear(r);
 	ash_repository_drop_cache(r);
-	json_decref(r->ledger.ids);
+	json_decref(r->logbook.ids);
 	ash_catalog_done(&r->catalog);
 }

@@ -363,7 +363,7 @@ static struct ash_error store_group(struct store *s)
 		err = store_manifest(s);
 	if (ash_failed(&err))
 		return err;
-	ash_ledger_add(&s->repository->ledger, s->result.id);
+	ash_logbook_add(&s->repository->logbook, s->result.id);
 	return ash_repository_list(s->repository);
 }
 

@@ -127,7 +127,7 @@ static void omit(void *arg, uint64_t volume, const char *why)
 	ash_auto_free char *text = ash_xstrdup(why);
 	struct worker *w = arg;
 
-	if (!w->info->backup_ledger)
+	if (!w->info->backup_logbook)
 		return;
 	sdr_make_printable(text);
 	v.volume = volume;
@@ -162,10 +162,10 @@ static struct ash_error release(struct worker *w, const json_t *ids)
 	for (; step.n_released < json_array_size(ids); step.n_released++)
 		list[step.n_released] =
 			(char *)json_string_value(json_array_get(ids, step.n_released));
-	if (step.n_released && w->info->backup_ledger)
+	if (step.n_released && w->info->backup_logbook)
 		err = send_step(w, PB__SDR_OP__SDR_BACKUP_RELEASE, &step, &ignored);
 	for (size_t i = 0; i < step.n_released && !ash_failed(&err); i++)
-		ash_ledger_release(&w->repository.ledger, list[i]);
+		ash_logbook_release(&w->repository.logbook, list[i]);
 	return err;
 }
 
@@ -223,7 +223,7 @@ static void note_deletions(struct worker *w, const Pb__BackupTarget *t, json_t *
 	for (size_t i = 0; i < t->n_deletions; i++) {
 		if (is_listed(&r->catalog, t->deletions[i]))
 			continue;
-		if (json_object_get(r->ledger.ids, t->deletions[i]))
+		if (json_object_get(r->logbook.ids, t->deletions[i]))
 			json_array_append_new(ids, json_string(t->deletions[i]));
 		else
 			w->step.not_found[w->step.n_not_found++] = t->deletions[i];
@@ -233,7 +233,7 @@ static void note_deletions(struct worker *w, const Pb__BackupTarget *t, json_t *
 static struct ash_error forget_and_measure(struct worker *w)
 {
 	struct ash_repository *r = &w->repository;
-	uint64_t before = w->info->backup_ledger ? ash_repository_needed_bytes(r) : 0;
+	uint64_t before = w->info->backup_logbook ? ash_repository_needed_bytes(r) : 0;
 	size_t listed = json_array_size(r->catalog.listing);
 	struct ash_error err = ash_repository_expire(r, w->system);
 
@@ -248,7 +248,7 @@ static struct ash_error forget_and_measure(struct worker *w)
 /* The confirmation follows the listing, so that has no unfinished files of a successor. */
 static struct ash_error expire(struct worker *w, const Pb__BackupTarget *t)
 {
-	json_auto_t *missing = ash_ledger_missing(&w->repository), *ids = json_array();
+	json_auto_t *missing = ash_logbook_missing(&w->repository), *ids = json_array();
 	const struct ash_catalog *c = &w->repository.catalog;
 	struct ash_error err = ash_failed(&c->doubt) ? c->doubt : confirm(w);
 
@@ -332,8 +332,8 @@ static bool perform(struct worker *w, const Pb__BackupTarget *t)
 						.bytes_per_s = t->bytes_per_s,
 						.warn = warn,
 						.active = active};
-	if (w->info->backup_ledger)
-		ash_ledger_open(&w->repository.ledger, w->system, t);
+	if (w->info->backup_logbook)
+		ash_logbook_open(&w->repository.logbook, w->system, t);
 	err = work_in(w, t);
 	if (ash_failed(&err)) {
 		ash_error_wrap(&err, "on %s: ", w->task->daemon->name);
@@ -345,9 +345,9 @@ static bool perform(struct worker *w, const Pb__BackupTarget *t)
 	if (w->repository.catalog.listing) {
 		w->step.summary =
 			ash_catalog_summary(&w->repository.catalog, w->system, w->state, t->id);
-		ash_ledger_summarize(&w->repository, t, w->step.summary);
+		ash_logbook_summarize(&w->repository, t, w->step.summary);
 	}
-	w->step.full = w->repository.full && w->info->backup_ledger;
+	w->step.full = w->repository.full && w->info->backup_logbook;
 	w->step.error = err.message;
 	reported = !w->task->cancelled &&
 		   !send_step(w, PB__SDR_OP__SDR_BACKUP_END, &w->step, &ignored).code;

@@ -212,7 +212,7 @@ static Pb__SdrReport *make_report(struct sdr_daemon *d)
 
 	head.name = (char *)d->name;
 	head.address = (char *)d->address;
-	head.verification = head.backups = head.backup_ledger = true;
+	head.verification = head.backups = head.backup_logbook = true;
 	head.guid = (ProtobufCBinaryData){sizeof(d->guid), d->guid};
 	report = ash_pb_clone(&head);
 	pthread_mutex_lock(&d->lock);

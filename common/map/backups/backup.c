@@ -38,6 +38,21 @@ struct ash_error ash_backup_check_repository(const char *repository)
 		ASH_BACKUP_REPOSITORY_MAX);
 }
 
+static size_t length_without_slashes(const char *location)
+{
+	size_t length = strlen(location);
+
+	while (length > 1 && location[length - 1] == '/')
+		length--;
+	return length;
+}
+
+bool ash_backup_same_repository(const char *a, const char *b)
+{
+	return length_without_slashes(a) == length_without_slashes(b) &&
+	       !strncmp(a, b, length_without_slashes(a));
+}
+
 bool ash_backup_is_id(const char *text)
 {
 	size_t length = strspn(text, "0123456789abcdefTZ-");

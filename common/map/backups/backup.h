@@ -24,6 +24,8 @@
 /* Accepts an absolute path or an S3 URL. The error does not repeat the text, which may be secret.
  */
 struct ash_error ash_backup_check_repository(const char *repository);
+/* Ignores trailing slashes. */
+bool ash_backup_same_repository(const char *a, const char *b);
 bool ash_backup_is_id(const char *text);
 /* A restore is reading the backup. */
 bool ash_backup_is_held(const Pb__BackupTarget *target, const char *id);
@@ -47,7 +49,7 @@ struct ash_backup_goal {
 struct ash_backup_goal ash_backup_goal(const Pb__QueryReply *q, Pb__BackupWork work,
 				       uint64_t subject, uint64_t ticket);
 
-static inline bool ash_backup_op_needs_ledger(Pb__BackupOp op)
+static inline bool ash_backup_op_needs_logbook(Pb__BackupOp op)
 {
 	return op >= ASH_BACKUP_OP(PRUNE) && op <= ASH_BACKUP_OP(CANCEL);
 }

@@ -46,7 +46,7 @@ static const struct v1_action actions[] = {
 	 "volume_backup.op=BACKUP_RUN volume_backup.policy=$id", ASH_GATE_BACKUPS,
 	 .finish = v1_name_backup_run, .id = "backUpSnapshotPolicy"},
 	{"cancel-backup", "Cancel its running or queued backup", NULL,
-	 "volume_backup.op=BACKUP_CANCEL volume_backup.policy=$id", ASH_GATE_BACKUP_LEDGER,
+	 "volume_backup.op=BACKUP_CANCEL volume_backup.policy=$id", ASH_GATE_BACKUP_LOGBOOK,
 	 .id = "cancelBackup"},
 	{0},
 };

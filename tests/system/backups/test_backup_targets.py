@@ -56,6 +56,7 @@ def test_the_secrets_file_is_read_as_editors_save_it(make_cluster, tmp_path):
         lines = f"\ufeffRESTIC_REPOSITORY={repository}/ # NFS", "", password, 'AWS_REGION="a#b"', "export NO_PROXY=x"
         secrets_file(c).write_bytes("\r\n".join(lines).encode())
         c.ashlar("backup-target", "create", "t", "--repository", repository)
+        assert "already has" in refused(c, "backup-target", "create", "u", "--repository", f"{repository}/")
         c.ashlar("backup-target", "delete", "t")
 
 

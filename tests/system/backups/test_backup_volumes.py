@@ -63,6 +63,7 @@ def test_a_volume_at_the_snapshot_limit_is_left_out_and_keeps_its_backups(make_c
             pass
         assert "lacks data of 1 volume" in refused(c, "backup", "run", "p")
     assert '"busy" was left out' in wait_warning(c, "BACKUP_FAILED")
+    assert len(c.messages("BACKUP_FAILED")) == 1
     assert [c.ashlar("volume", "show", name)["backup_state"] for name in ("v", "busy")] == ["ok", "failed"]
     wait_until("the expiry", 60, lambda: not {row["backup"] for row in listed(c, "v")} & set(old))
     assert [row["backup"] for row in listed(c, "busy")] == old

@@ -37,7 +37,7 @@ const cancel = ({ id, name }: v1.SnapshotPolicy) =>
 export const backupActions = (cluster: Cluster, policy: v1.SnapshotPolicy) => [
   cluster.backup_targets.length > 0 && action("Backups", "frontend", () => editBackups(cluster, policy)),
   byId(cluster.backup_targets, policy.backup_target_id) && action("Back up now", "frontend", () => backUp(policy)),
-  hasFeature(cluster, "backup-ledger") &&
+  hasFeature(cluster, "backup-logbook") &&
     Boolean(byId(cluster.backup_targets, policy.backup_target_id)?.progress) &&
     action("Cancel backup", "frontend", () => cancel(policy)),
 ];

@@ -96,9 +96,9 @@ static const struct v1_action actions[] = {
 		    .max = ASH_BACKUP_ID_BYTES - 1, .input = "volume_backup.backup"}),
 	 REQUEST("DELETE"), .finish = name_deletion, .id = "deleteBackup"},
 	{"prune", "Free the space of expired and deleted backups", NULL, REQUEST("PRUNE"),
-	 .finish = name_pruning, .feature = ASH_GATE_BACKUP_LEDGER},
+	 .finish = name_pruning, .feature = ASH_GATE_BACKUP_LOGBOOK},
 	{"repair", "Delete the data that cannot be read, give up the missing backups, and verify", NULL,
-	 REQUEST("REPAIR"), .finish = name_verification, .feature = ASH_GATE_BACKUP_LEDGER},
+	 REQUEST("REPAIR"), .finish = name_verification, .feature = ASH_GATE_BACKUP_LOGBOOK},
 	{0},
 };
 

@@ -158,7 +158,7 @@ void mdm_backups_note_snapshot(struct mdm_state *st, const Pb__Volume *snap)
 	if (!job)
 		return;
 	mdm_backups_touch(st);
-	if (job->group != snap->group && mdm_has_backup_ledger(st))
+	if (job->group != snap->group && mdm_has_backup_logbook(st))
 		note_obstacles(st, job);
 	job->group = snap->group;
 	v = track(st, job, mdm_volume(st, snap->parent));

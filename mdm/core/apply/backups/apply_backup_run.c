@@ -133,7 +133,7 @@ static uint64_t begin(struct mdm_state *st, Pb__BackupJob *job)
 	job->run = ash_pb_clone(&(Pb__BackupRun)PB__BACKUP_RUN__INIT);
 	job->run->id = mdm_new_id(st);
 	job->run->group = job->group;
-	if (mdm_has_backup_ledger(st)) {
+	if (mdm_has_backup_logbook(st)) {
 		job->run->definitions =
 			ash_pb_clone(&(Pb__BackupDefinitions)PB__BACKUP_DEFINITIONS__INIT);
 		job->run->definitions->policy = ash_pb_clone(mdm_snapshot_policy(st, job->policy));
@@ -168,8 +168,11 @@ static void take_volumes(const struct mdm_state *st, uint64_t target,
 	}
 }
 
-static void commit(Pb__BackupJob *job, const Pb__BackupStep *step)
+static void commit(struct mdm_state *st, Pb__BackupJob *job, const Pb__BackupStep *step)
 {
+	const Pb__BackupVolume *left_out = NULL;
+	bool was_complete = !job->flawed;
+
 	mdm_set_string(&job->backup, step->backup);
 	job->stored_bytes = step->stored_bytes;
 	job->flawed = 0;
@@ -184,7 +187,14 @@ static void commit(Pb__BackupJob *job, const Pb__BackupStep *step)
 			mdm_set_string(&v->error, omitted->error);
 		v->base_snapshot = source && !omitted ? source->snapshot : 0;
 		job->flawed += expected && !v->deleted && strcmp(v->backup, step->backup) != 0;
+		if (*v->error && !v->deleted)
+			left_out = v;
 	}
+	if (left_out && was_complete)
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "BACKUP_FAILED",
+			  PB__KIND__KIND_SNAPSHOT_POLICY, job->name,
+			  "the backup of snapshot policy \"%s\" left out volume \"%s\": %s",
+			  job->name, left_out->name, left_out->error);
 }
 
 static void end(struct mdm_state *st, Pb__BackupJob *job, const Pb__BackupStep *step)
@@ -195,7 +205,7 @@ static void end(struct mdm_state *st, Pb__BackupJob *job, const Pb__BackupStep *
 	if (step->work != ASH_WORK(BACKUP))
 		return;
 	if (!*step->error)
-		commit(job, step);
+		commit(st, job, step);
 	settle(st, job, job->run->group, step->error);
 	mdm_backup_end_run(st, job);
 }
@@ -236,11 +246,11 @@ static bool is_current(const struct mdm_state *st, const Pb__CmdSdr *c)
 	}
 }
 
-static bool needs_ledger(const Pb__CmdSdr *c)
+static bool needs_logbook(const Pb__CmdSdr *c)
 {
 	const Pb__BackupStep *step = c->backup;
 
-	return c->op == SDR_OP(BACKUP_RELEASE) || (step->summary && step->summary->has_ledger) ||
+	return c->op == SDR_OP(BACKUP_RELEASE) || (step->summary && step->summary->has_logbook) ||
 	       step->n_omitted || step->full || step->needed_bytes || step->released_bytes;
 }
 
@@ -249,8 +259,8 @@ struct ash_error mdm_check_backup_step(const struct mdm_state *st, const Pb__Rep
 {
 	if (!c->backup || !is_current(st, c))
 		return ash_error_make(ASH_E_STALE, "the backup's policy or target has changed");
-	return needs_ledger(c) ? mdm_gate_require(st, ASH_GATE_BACKUP_LEDGER, "this step")
-			       : ash_error_ok();
+	return needs_logbook(c) ? mdm_gate_require(st, ASH_GATE_BACKUP_LOGBOOK, "this step")
+				: ash_error_ok();
 }
 
 void mdm_apply_backup_step(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__CmdSdr *c,
@@ -264,7 +274,7 @@ void mdm_apply_backup_step(struct mdm_state *st, Pb__ReplicationGroup *g, const 
 	else if (c->op == SDR_OP(BACKUP_END))
 		end(st, job, c->backup);
 	else if (c->op == SDR_OP(BACKUP_RELEASE))
-		mdm_backup_ledger_release(mdm_backup_target(st, c->backup->target), c->backup);
+		mdm_backup_logbook_release(mdm_backup_target(st, c->backup->target), c->backup);
 	else if (c->op == SDR_OP(BACKUP_MISSED))
 		settle(st, job, job->tickets->wanted, c->backup->error);
 	else

@@ -66,7 +66,9 @@ static struct ash_error check_create(const struct mdm_state *st, const Pb__CmdVo
 	if (ash_failed(&err))
 		return err;
 	for (size_t i = 0; i < all->n_targets; i++)
-		if (!strcmp(all->targets[i]->repository, c->repository))
+		if (mdm_has_backup_logbook(st)
+			    ? ash_backup_same_repository(all->targets[i]->repository, c->repository)
+			    : !strcmp(all->targets[i]->repository, c->repository))
 			return ash_error_for("repository", ASH_E_EXISTS,
 					     "backup target \"%s\" already has this repository",
 					     all->targets[i]->name);
@@ -139,8 +141,8 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	const Pb__BackupTarget *t = mdm_backup_target(st, c->target);
 	const Pb__BackupJob *user = ASH_PB_FIND(mdm_backups(st), jobs, target, c->target);
 
-	if (ash_backup_op_needs_ledger(c->op) && !mdm_has_backup_ledger(st))
-		return mdm_gate_require(st, ASH_GATE_BACKUP_LEDGER, "this backup command");
+	if (ash_backup_op_needs_logbook(c->op) && !mdm_has_backup_logbook(st))
+		return mdm_gate_require(st, ASH_GATE_BACKUP_LOGBOOK, "this backup command");
 	if (c->op == OP(CANCEL))
 		return check_cancel(st, c->policy);
 	if (c->op == OP(CREATE_TARGET))
@@ -308,7 +310,7 @@ static void take_summary(struct mdm_state *st, Pb__BackupTarget *t, const Pb__Ba
 	t->backup_count = s->backup_count;
 	t->damaged_count = s->damaged_count;
 	mdm_backup_ids_replace(&t->damaged, &t->n_damaged, s->damaged, s->n_damaged);
-	mdm_backup_ledger_note(st, t, s);
+	mdm_backup_logbook_note(st, t, s);
 }
 
 /* They are the first of the queue. */

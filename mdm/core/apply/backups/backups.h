@@ -18,9 +18,9 @@ static inline const Pb__Backups *mdm_backups(const struct mdm_state *st)
 	return st->secrets->backups ? st->secrets->backups : &empty;
 }
 
-static inline bool mdm_has_backup_ledger(const struct mdm_state *st)
+static inline bool mdm_has_backup_logbook(const struct mdm_state *st)
 {
-	return mdm_gate_enabled(st, ASH_GATE_BACKUP_LEDGER);
+	return mdm_gate_enabled(st, ASH_GATE_BACKUP_LOGBOOK);
 }
 
 static inline Pb__BackupJob *mdm_backup_job(const struct mdm_state *st, uint64_t policy)
@@ -39,13 +39,13 @@ void mdm_backup_target_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb_
 bool mdm_backup_settle(const struct mdm_state *st, Pb__BackupTickets *t, uint64_t ticket,
 		       const char *error);
 
-/* ---------------------------------------------------------------- apply_backup_ledger.c */
+/* ---------------------------------------------------------------- apply_backup_logbook.c */
 
-/* Takes what a listing has added to the target's ledger, and what it lacked. */
-void mdm_backup_ledger_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupSummary *s);
-void mdm_backup_ledger_release(Pb__BackupTarget *t, const Pb__BackupStep *step);
-/* A restored state's ledgers have backups that have expired since, and lack newer ones. */
-void mdm_backups_reset_ledgers(struct mdm_state *st);
+/* Takes what a listing has added to the target's logbook, and what it lacked. */
+void mdm_backup_logbook_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupSummary *s);
+void mdm_backup_logbook_release(Pb__BackupTarget *t, const Pb__BackupStep *step);
+/* A restored state's logbooks have backups that have expired since, and lack newer ones. */
+void mdm_backups_reset_logbooks(struct mdm_state *st);
 void mdm_backup_ids_append(char ***list, size_t *count, const char *text);
 /* Keeps up to ASH_BACKUP_DAMAGED_MAX. */
 void mdm_backup_ids_replace(char ***list, size_t *count, char *const *texts, size_t text_count);

@@ -207,7 +207,7 @@ void mdm_policy_lose_source(struct mdm_state *st, Pb__Volume *vol)
 	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, vol->source_policy);
 
 	if (vol->tenant_id && policy && !policy->tenant_id &&
-	    mdm_gate_enabled(st, ASH_GATE_BACKUP_LEDGER)) {
+	    mdm_gate_enabled(st, ASH_GATE_BACKUP_LOGBOOK)) {
 		vol->n_former_children = 0;
 		leave_policy(st, vol);
 	} else {
@@ -218,7 +218,7 @@ void mdm_policy_lose_source(struct mdm_state *st, Pb__Volume *vol)
 /* Those of deleted volumes. */
 static void release_leftovers(struct mdm_state *st, uint64_t policy)
 {
-	if (!mdm_gate_enabled(st, ASH_GATE_BACKUP_LEDGER))
+	if (!mdm_gate_enabled(st, ASH_GATE_BACKUP_LOGBOOK))
 		return;
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, snap)
 		if (snap->policy == policy)

@@ -41,7 +41,8 @@ bool backups_omit(const struct mdm_state *st, const Pb__Volume *vol)
 {
 	const Pb__BackupJob *job = mdm_backup_job(st, vol->source_policy);
 	const Pb__BackupVolume *v = job ? ASH_PB_FIND(job, volumes, volume, vol->id) : NULL;
-	int obstacle = v && mdm_has_backup_ledger(st) ? mdm_check_snapshot_source(st, vol).code : 0;
+	int obstacle =
+		v && mdm_has_backup_logbook(st) ? mdm_check_snapshot_source(st, vol).code : 0;
 
 	return obstacle == ASH_E_CAPACITY ||
 	       (obstacle && (*v->error || *job->tickets->error ||
@@ -142,7 +143,7 @@ void backups_list(struct mdm_service *svc, Pb__QueryReply *q)
 
 		t.progress = daemon ? ASH_PB_FIND(daemon, backup_progress, target, t.id) : NULL;
 		err = target_error(svc, &t);
-		t.n_ledger = 0;
+		t.n_logbook = 0;
 		t.error = err.message;
 		t.state = (char *)target_state(&t);
 		MDM_LIST_ADD(q, backup_targets, &t);

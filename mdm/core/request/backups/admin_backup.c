@@ -48,8 +48,8 @@ struct ash_error admin_backup_check(const struct svc_call *call, bool *ret_wait)
 	    op == ASH_BACKUP_OP(CANCEL) || is_of_restore(op))
 		return ash_error_ok();
 	*ret_wait = !replication_active(svc) && replication_is_imminent(svc);
-	if (ash_backup_op_needs_ledger(op) && replication_active(svc) &&
-	    !replication_active(svc)->backup_ledger)
+	if (ash_backup_op_needs_logbook(op) && replication_active(svc) &&
+	    !replication_active(svc)->backup_logbook)
 		return ash_error_make(ASH_E_UNSUPPORTED,
 				      "ashlar-sdr \"%s\" is too old for this command; upgrade it",
 				      replication_active(svc)->name);

@@ -60,7 +60,7 @@ void restore_replication(const struct mdm_state *backup, struct mdm_state *st, b
 
 	mdm_groups_restore(st, accept_loss);
 	mdm_backups_abort(st);
-	mdm_backups_reset_ledgers(st);
+	mdm_backups_reset_logbooks(st);
 	if (mdm_backups(st)->n_targets)
 		warn(plan,
 		     "backup targets and the policies' backup settings are those of the MDM backup; afterwards check `ashlar backup-target list`");

@@ -71,7 +71,7 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	body.unix_ms = svc_unix_ms(s->svc);
 	body.outage_ms = group_health_outage_ms(s->svc, &body.outage_end_unix_ms);
 	body.verification = mdm_has_verification(st);
-	body.backup_ledger = mdm_has_backup_ledger(st);
+	body.backup_logbook = mdm_has_backup_logbook(st);
 	body.system = st->system->uuid;
 	body.system_name = st->system->name;
 	body.addresses = addresses;

@@ -281,7 +281,7 @@ static bool is_at_operators_cost(const struct tally *t, const Pb__Volume *vol)
 		vol->policy ? mdm_snapshot_policy(t->st, vol->policy) : NULL;
 
 	return policy && !mdm_draft_policy_tenant(t->draft, policy) && !vol->modified &&
-	       is_scheduled(t, vol) && mdm_gate_enabled(t->st, ASH_GATE_BACKUP_LEDGER);
+	       is_scheduled(t, vol) && mdm_gate_enabled(t->st, ASH_GATE_BACKUP_LOGBOOK);
 }
 
 static void count_volume(struct tally *t, const Pb__Volume *vol)

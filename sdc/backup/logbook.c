@@ -6,26 +6,26 @@
 #include "common/base/clean.h"
 #include "sdc/backup/backup_int.h"
 
-void ash_ledger_open(struct ash_ledger *l, const char *system, const Pb__BackupTarget *target)
+void ash_logbook_open(struct ash_logbook *l, const char *system, const Pb__BackupTarget *target)
 {
-	*l = (struct ash_ledger){system, json_object(), !target->has_ledger};
-	for (size_t i = 0; i < target->n_ledger; i++)
-		ash_ledger_add(l, target->ledger[i]);
+	*l = (struct ash_logbook){system, json_object(), !target->has_logbook};
+	for (size_t i = 0; i < target->n_logbook; i++)
+		ash_logbook_add(l, target->logbook[i]);
 }
 
-void ash_ledger_add(struct ash_ledger *l, const char *id)
+void ash_logbook_add(struct ash_logbook *l, const char *id)
 {
 	if (l->ids && ash_backup_is_id(id))
 		json_object_set_new(l->ids, id, json_true());
 }
 
-void ash_ledger_release(struct ash_ledger *l, const char *id)
+void ash_logbook_release(struct ash_logbook *l, const char *id)
 {
 	json_object_del(l->ids, id);
 }
 
 /* Without a record, a chain that no manifest names may be a backup whose manifest is missing. */
-static void add_unclaimed_chains(struct ash_ledger *l, struct ash_catalog *c)
+static void add_unclaimed_chains(struct ash_logbook *l, struct ash_catalog *c)
 {
 	json_auto_t *bases = json_object();
 	char id[ASH_BACKUP_ID_BYTES];
@@ -38,15 +38,15 @@ static void add_unclaimed_chains(struct ash_ledger *l, struct ash_catalog *c)
 		    strcmp(f->system, l->system) != 0)
 			continue;
 		snprintf(id, sizeof(id), "%.*s", (int)sizeof(id) - 1, f->name);
-		ash_ledger_add(l, id);
+		ash_logbook_add(l, id);
 	}
 }
 
-void ash_ledger_note_listing(struct ash_ledger *l, struct ash_catalog *c)
+void ash_logbook_note_listing(struct ash_logbook *l, struct ash_catalog *c)
 {
 	for (size_t i = 0; l->ids && i < c->count; i++)
 		if (!strcmp(c->backups[i].manifest.system, l->system))
-			ash_ledger_add(l, c->backups[i].id);
+			ash_logbook_add(l, c->backups[i].id);
 	if (l->is_new)
 		add_unclaimed_chains(l, c);
 	l->is_new = false;
@@ -61,18 +61,18 @@ static json_t *keys_of(json_t *set)
 	return keys;
 }
 
-json_t *ash_ledger_missing(const struct ash_repository *r)
+json_t *ash_logbook_missing(const struct ash_repository *r)
 {
-	json_auto_t *missing = json_copy(r->ledger.ids);
+	json_auto_t *missing = json_copy(r->logbook.ids);
 
 	for (size_t i = 0; i < r->catalog.count; i++)
 		json_object_del(missing, r->catalog.backups[i].id);
 	return keys_of(missing);
 }
 
-bool ash_ledger_is_satisfied(const struct ash_repository *r)
+bool ash_logbook_is_satisfied(const struct ash_repository *r)
 {
-	json_auto_t *missing = ash_ledger_missing(r);
+	json_auto_t *missing = ash_logbook_missing(r);
 
 	return !json_array_size(missing);
 }
@@ -88,18 +88,18 @@ static char **copy_texts(const json_t *texts, size_t most, size_t *ret_count)
 	return copies;
 }
 
-void ash_ledger_summarize(const struct ash_repository *r, const Pb__BackupTarget *target,
-			  Pb__BackupSummary *s)
+void ash_logbook_summarize(const struct ash_repository *r, const Pb__BackupTarget *target,
+			   Pb__BackupSummary *s)
 {
-	json_auto_t *missing = ash_ledger_missing(r), *gained = json_copy(r->ledger.ids);
+	json_auto_t *missing = ash_logbook_missing(r), *gained = json_copy(r->logbook.ids);
 	json_auto_t *additions = NULL;
 
-	if (!r->ledger.ids)
+	if (!r->logbook.ids)
 		return;
-	for (size_t i = 0; i < target->n_ledger; i++)
-		json_object_del(gained, target->ledger[i]);
+	for (size_t i = 0; i < target->n_logbook; i++)
+		json_object_del(gained, target->logbook[i]);
 	additions = keys_of(gained);
-	s->has_ledger = true;
+	s->has_logbook = true;
 	s->additions = copy_texts(additions, SIZE_MAX, &s->n_additions);
 	s->missing = copy_texts(missing, ASH_BACKUP_DAMAGED_MAX, &s->n_missing);
 	s->missing_count = json_array_size(missing);

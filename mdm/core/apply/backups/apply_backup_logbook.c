@@ -25,12 +25,12 @@ void mdm_backup_ids_replace(char ***list, size_t *count, char *const *texts, siz
 /* The position of the first id that is not below @id. */
 static size_t place_of(const Pb__BackupTarget *t, const char *id)
 {
-	size_t low = 0, high = t->n_ledger;
+	size_t low = 0, high = t->n_logbook;
 
 	while (low < high) {
 		size_t middle = (low + high) / 2;
 
-		if (strcmp(t->ledger[middle], id) < 0)
+		if (strcmp(t->logbook[middle], id) < 0)
 			low = middle + 1;
 		else
 			high = middle;
@@ -42,44 +42,44 @@ static void add(Pb__BackupTarget *t, const char *id)
 {
 	size_t at = place_of(t, id);
 
-	if (at < t->n_ledger && !strcmp(t->ledger[at], id))
+	if (at < t->n_logbook && !strcmp(t->logbook[at], id))
 		return;
-	t->ledger = ash_xrealloc(t->ledger, (t->n_ledger + 1) * sizeof(*t->ledger));
-	memmove(t->ledger + at + 1, t->ledger + at, (t->n_ledger++ - at) * sizeof(*t->ledger));
-	t->ledger[at] = ash_xstrdup(id);
+	t->logbook = ash_xrealloc(t->logbook, (t->n_logbook + 1) * sizeof(*t->logbook));
+	memmove(t->logbook + at + 1, t->logbook + at, (t->n_logbook++ - at) * sizeof(*t->logbook));
+	t->logbook[at] = ash_xstrdup(id);
 }
 
-void mdm_backup_ledger_release(Pb__BackupTarget *t, const Pb__BackupStep *step)
+void mdm_backup_logbook_release(Pb__BackupTarget *t, const Pb__BackupStep *step)
 {
 	for (size_t i = 0; i < step->n_released; i++) {
 		size_t at = place_of(t, step->released[i]);
 
-		if (at == t->n_ledger || strcmp(t->ledger[at], step->released[i]) != 0)
+		if (at == t->n_logbook || strcmp(t->logbook[at], step->released[i]) != 0)
 			continue;
-		free(t->ledger[at]);
-		memmove(t->ledger + at, t->ledger + at + 1,
-			(--t->n_ledger - at) * sizeof(*t->ledger));
+		free(t->logbook[at]);
+		memmove(t->logbook + at, t->logbook + at + 1,
+			(--t->n_logbook - at) * sizeof(*t->logbook));
 	}
 }
 
 static void reset(Pb__BackupTarget *t)
 {
-	mdm_backup_ids_replace(&t->ledger, &t->n_ledger, NULL, 0);
+	mdm_backup_ids_replace(&t->logbook, &t->n_logbook, NULL, 0);
 	mdm_backup_ids_replace(&t->missing, &t->n_missing, NULL, 0);
 	t->missing_count = 0;
-	t->has_ledger = false;
+	t->has_logbook = false;
 }
 
-void mdm_backups_reset_ledgers(struct mdm_state *st)
+void mdm_backups_reset_logbooks(struct mdm_state *st)
 {
 	for (size_t i = 0; i < mdm_backups(st)->n_targets; i++)
 		reset(mdm_backups_touch(st)->targets[i]);
 }
 
-void mdm_backup_ledger_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupSummary *s)
+void mdm_backup_logbook_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupSummary *s)
 {
 	/* An older daemon expires backups without releasing them. */
-	if (!s->has_ledger) {
+	if (!s->has_logbook) {
 		reset(t);
 		return;
 	}
@@ -92,7 +92,7 @@ void mdm_backup_ledger_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb_
 		t->expiry->wanted = mdm_new_id(st);
 	for (size_t i = 0; i < s->n_additions; i++)
 		add(t, s->additions[i]);
-	t->has_ledger = true;
+	t->has_logbook = true;
 	t->missing_count = s->missing_count;
 	mdm_backup_ids_replace(&t->missing, &t->n_missing, s->missing, s->n_missing);
 }

@@ -4,6 +4,7 @@
 
 #include "sds/core/layers_int.h"
 #include "sds/core/op/admit.h"
+#include "sds/core/op/flush_scope.h"
 #include "sds/core/regroup.h"
 #include "sds/core/repair/equalize.h"
 
@@ -35,9 +36,17 @@ static const struct sds_dev_events dev_events = {
 	.freeing = device_freeing,
 };
 
+static void role_found(struct sds_pg *pg, const struct role_change *before)
+{
+	flush_follow_role(pg, before);
+	equal_follow_role(pg);
+	sync_follow_role(pg, before);
+}
+
 static const struct sds_pg_events pg_events = {
 	.has_abandoned_io = op_left_in,
 	.regrouped = regroup_apply,
+	.role_found = role_found,
 };
 
 static void resume_steps(struct sds *s)

@@ -425,3 +425,11 @@ void flush_scope_tick(struct sds *s, uint64_t now)
 			flush_report_overdue(t->peer, preq_idle_since(&t->preq, t->began_ns), now);
 	}
 }
+
+void flush_follow_role(struct sds_pg *pg, const struct role_change *before)
+{
+	if ((before->role == ROLE_PRIMARY || pg->role == ROLE_PRIMARY) && ASH_RULE(SCOPE_ROWS))
+		pg->s->flush_epoch++;
+	if (before->role == ROLE_PRIMARY && pg->role == ROLE_SECONDARY)
+		pg->led_ns = sds_now(pg->s);
+}

@@ -15,6 +15,7 @@ void flush_scope_init(struct sds *s);
 void flush_scope_free(struct sds *s);
 void flush_scope_turn(struct sds *s);
 void flush_scope_tick(struct sds *s, uint64_t now);
+void flush_follow_role(struct sds_pg *pg, const struct role_change *before);
 
 /* The operation's device has completed op->sop, successfully or not. */
 void flush_scope_note_local(const struct sds_op *op);

@@ -89,3 +89,12 @@ void damage_worn(struct sds_dev *dev, struct sds_worn *ret)
 	}
 	dev->damage.worn = ret->count;
 }
+
+void damage_follow_role(struct sds_pg *pg, const struct role_change *before)
+{
+	pg->worn &= pg->dev == before->dev && pg->role != ROLE_BUILDING;
+	/* The resync that has just ended has checked all that pg_distrust() doubted. */
+	if (pg->dev && pg->dev == before->built && pg->role != ROLE_BUILDING &&
+	    pg->failed_device == pg->dev->id)
+		pg->failed_device = 0;
+}

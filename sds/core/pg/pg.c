@@ -507,14 +507,51 @@ bool pg_may_copy_old_data(const struct sds_pg *pg)
 	       pg->peer_lacks_room;
 }
 
+static void follow_lists(struct sds_pg *pg)
+{
+	if (pg->role == ROLE_NONE)
+		ash_list_remove(&pg->local);
+	else if (ash_list_empty(&pg->local))
+		ash_list_push_back(&pg->s->local_pgs, &pg->local);
+	if (pg->role != ROLE_PRIMARY || !pg_asks_for_work(&pg->row))
+		ash_list_remove(&pg->unrest);
+	else if (ash_list_empty(&pg->unrest))
+		ash_list_push_back(&pg->s->restless, &pg->unrest);
+}
+
+static void follow_phase(struct sds_pg *pg, const struct role_change *before)
+{
+	bool leads_on =
+		before->role == ROLE_PRIMARY && pg->role == ROLE_PRIMARY && pg->dev == before->dev;
+	/* We had told that we have stopped: another may have led since, unheard by us. */
+	bool interrupted = pg->phase == PG_HANDED && pg->row.gen != before->row->gen;
+
+	pg->lost |= before->role == ROLE_PRIMARY && !leads_on;
+	if (!leads_on || interrupted)
+		pg_enter(pg, PG_NOT_PRIMARY);
+	if (pg->role == ROLE_PRIMARY && pg->phase == PG_NOT_PRIMARY)
+		promoted(pg, before->row);
+	assert((pg->role == ROLE_PRIMARY) == (pg->phase != PG_NOT_PRIMARY));
+}
+
+static void follow_stamps(struct sds_pg *pg, const struct role_change *before)
+{
+	const struct ash_row *old = before->row;
+
+	defer_stamps(pg, old, pg->dev == before->dev && before->role != ROLE_BUILDING);
+	if (pg->role == ROLE_PRIMARY &&
+	    (pg_was_left(&pg->row, old) || (old->gen && pg->row.shrunk_at > old->shrunk_at) ||
+	     (before->role != ROLE_PRIMARY && pg_is_last_replica(&pg->row)))) {
+		pg->label_due = pg->stamp_due = pg->s->stamp_due = true;
+		pg->dev->alone += pg_is_last_replica(&pg->row);
+	}
+}
+
 /* Looks at the row and our devices. @old: the row before, for what is new in this one. */
 static void set_role(struct sds_pg *pg, const struct ash_row *old)
 {
-	struct sds *s = pg->s;
-	struct sds_dev *old_dev = pg->dev, *old_built = pg->built, *dev;
-	enum sds_role was = pg->role;
-	/* We had told that we have stopped: another may have led since, unheard by us. */
-	bool anew = was != ROLE_PRIMARY || (pg->phase == PG_HANDED && pg->row.gen != old->gen);
+	const struct role_change before = {old, pg->role, pg->dev, pg->built,
+					   same_primary(&pg->row, old)};
 
 	pg_count_parts(pg, -1);
 	find_role(pg);
@@ -522,42 +559,13 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	if (pg->role != ROLE_NONE)
 		pg_locate(pg);
 	follow_log(pg, old);
-	dev = pg->dev;
-	pg->peer_lacks_room &= pg_is_last_replica(&pg->row);
-	pg->worn &= dev == old_dev && pg->role != ROLE_BUILDING;
-	if (dev && dev == old_built && pg->role != ROLE_BUILDING && pg->failed_device == dev->id)
-		pg->failed_device = 0; /* looked at */
-	ash_list_remove(&pg->round);
-	pg->equal = pg->held[0].mark = pg->held[1].mark = 0;
-	if (pg->role == ROLE_NONE)
-		ash_list_remove(&pg->local);
-	else if (ash_list_empty(&pg->local))
-		ash_list_push_back(&s->local_pgs, &pg->local);
-	if (pg->role != ROLE_PRIMARY || !pg_asks_for_work(&pg->row))
-		ash_list_remove(&pg->unrest);
-	else if (ash_list_empty(&pg->unrest))
-		ash_list_push_back(&s->restless, &pg->unrest);
-	if ((was == ROLE_PRIMARY || pg->role == ROLE_PRIMARY) && ASH_RULE(SCOPE_ROWS))
-		s->flush_epoch++;
-	pg->lost |= was == ROLE_PRIMARY && (pg->role != ROLE_PRIMARY || dev != old_dev);
-	if (anew || pg->role != ROLE_PRIMARY || dev != old_dev)
-		pg_enter(pg, PG_NOT_PRIMARY);
-	if (was == ROLE_PRIMARY && pg->role == ROLE_SECONDARY)
-		pg->led_ns = sds_now(s);
-	if (pg->role == ROLE_PRIMARY && pg->phase == PG_NOT_PRIMARY)
-		promoted(pg, old);
-	defer_stamps(pg, old, dev == old_dev && was != ROLE_BUILDING);
-	if (pg->role == ROLE_PRIMARY &&
-	    (pg_was_left(&pg->row, old) || (old->gen && pg->row.shrunk_at > old->shrunk_at) ||
-	     (was != ROLE_PRIMARY && pg_is_last_replica(&pg->row)))) {
-		pg->label_due = pg->stamp_due = s->stamp_due = true;
-		dev->alone += pg_is_last_replica(&pg->row);
-	}
+	follow_lists(pg);
+	damage_follow_role(pg, &before);
+	pg->s->pg_events->role_found(pg, &before);
+	follow_phase(pg, &before);
+	follow_stamps(pg, &before);
 	returned_follow_row(pg, old);
-	if (!pg->built || !same_primary(&pg->row, old) || pg->built != old_built)
-		pg->sync_from = pg->sync_session = 0;
-	assert((pg->role == ROLE_PRIMARY) == (pg->phase != PG_NOT_PRIMARY));
-	s->peers_stale = true;
+	pg->s->peers_stale = true;
 	pg_touch(pg);
 }
 

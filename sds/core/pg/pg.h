@@ -15,14 +15,13 @@
 #include "sds/core/pg/phase.h"
 #include "sds/core/pg/recent_join.h"
 #include "sds/core/pg/returned.h"
+#include "sds/core/pg/role_change.h"
 #include "sds/core/pg/witness.h"
 #include "sds/core/store/sealing/store_seal.h"
 #include "sds/core/store/store_groups.h"
 
 #define ACCUSE_MS 200u	    /* so long an accusation holds after the last time that it was made */
 #define BUMP_AFTER_MS 1000u /* a promise without a newer generation */
-
-enum sds_role { ROLE_NONE, ROLE_PRIMARY, ROLE_SECONDARY, ROLE_BUILDING };
 
 /* What we ask the MDM for; one at a time per PG, repeated until it answers. */
 struct sds_want {
@@ -181,6 +180,8 @@ struct sds_pg_events {
 	bool (*has_abandoned_io)(const struct sds_pg *pg);
 	/* Chunks have changed their PGs; the new rows are adopted next. */
 	void (*regrouped)(struct sds *s);
+	/* The role and the devices are current, but not yet the phase. */
+	void (*role_found)(struct sds_pg *pg, const struct role_change *before);
 };
 
 /* pg.c */
@@ -337,6 +338,7 @@ bool dev_counts_in(const struct sds_dev *dev, const struct ash_row *row);
 void dev_look_at_copies(struct sds_dev *dev);
 
 /* damage.c */
+void damage_follow_role(struct sds_pg *pg, const struct role_change *before);
 /* Looks at some more of the device's table. */
 void damage_tick(struct sds_dev *dev, uint64_t now);
 /* Those of now. */

@@ -282,3 +282,10 @@ void equal_message(struct sds_session *ses, const struct ash_msg *msg)
 	hold(pg, (uint32_t)msg->h.offset);
 	session_answer(ses, &msg->h, ASH_ST_OK, 0, 0, NULL, 0);
 }
+
+/* A round proves something only about one row. */
+void equal_follow_role(struct sds_pg *pg)
+{
+	ash_list_remove(&pg->round);
+	pg->equal = pg->held[0].mark = pg->held[1].mark = 0;
+}

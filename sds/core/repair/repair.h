@@ -292,11 +292,13 @@ bool sync_next(const struct sds_pg *pg, struct sds_store *store, struct sds_grou
 #define SYNC_LOOKS 4096u /* in one turn */
 /* resync_in.c: the target's side */
 void sync_message(struct sds_session *ses, struct ash_msg *msg);
+void sync_follow_role(struct sds_pg *pg, const struct role_change *before);
 /* The PG that a request names, if its primary sent it at our generation; else it is answered. */
 struct sds_pg *sync_request_pg(struct sds_session *ses, struct ash_msg *msg);
 
 /* equal.c: while all is well, marks of chunks that may differ go again */
 void equal_init(struct sds *s);
+void equal_follow_role(struct sds_pg *pg);
 void equal_tick(struct sds *s, uint64_t now);
 /*
  * Whether the chunk is a stub whose shards are still to be verified (seal/recheck.c): its primary

@@ -163,3 +163,10 @@ void sync_message(struct sds_session *ses, struct ash_msg *msg)
 	throttle = sds_throttle_initial(pg);
 	session_answer(ses, &msg->h, ASH_ST_OK, throttle ? ASH_F_THROTTLE : 0, throttle, NULL, 0);
 }
+
+void sync_follow_role(struct sds_pg *pg, const struct role_change *before)
+{
+	pg->peer_lacks_room &= pg_is_last_replica(&pg->row);
+	if (!pg->built || !before->same_primary || pg->built != before->built)
+		pg->sync_from = pg->sync_session = 0;
+}

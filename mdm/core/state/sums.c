@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/sums.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -10,6 +11,7 @@
 
 struct pool_sums {
 	uint64_t thin, thick, min_iops;
+	uint64_t all_thin;	   /* also of those that are not provisioned */
 	uint64_t topology_version; /* of @devices */
 	struct mdm_device_sums devices;
 };
@@ -18,6 +20,7 @@ struct pool_sums {
 struct share {
 	uint64_t *sum, bytes;
 	uint64_t *iops_sum, min_iops;
+	uint64_t *thin_sum, thin_bytes;
 };
 
 struct mdm_sums {
@@ -79,6 +82,7 @@ static void subtract(struct mdm_sums *sums, uint64_t volume)
 		return;
 	*share->sum -= share->bytes;
 	*share->iops_sum -= share->min_iops;
+	*share->thin_sum -= share->thin_bytes;
 	free(share);
 }
 
@@ -88,10 +92,14 @@ static void add(struct mdm_sums *sums, const Pb__Volume *vol)
 	struct share *share = ash_xcalloc(1, sizeof(*share));
 
 	*share = (struct share){vol->thin ? &p->thin : &p->thick,
-				mdm_volume_provisioned(vol) ? vol->size : 0, &p->min_iops,
-				vol->min_iops};
+				mdm_volume_provisioned(vol) ? vol->size : 0,
+				&p->min_iops,
+				vol->min_iops,
+				&p->all_thin,
+				vol->thin ? vol->size : 0};
 	*share->sum += share->bytes;
 	*share->iops_sum += share->min_iops;
+	*share->thin_sum += share->thin_bytes;
 	if (ash_htab_put(&sums->shares, vol->id, share))
 		abort();
 }
@@ -111,8 +119,7 @@ static void catch_up(const struct mdm_state *st, struct mdm_sums *sums)
 		const Pb__Volume *vol = changed.obj[i];
 
 		subtract(sums, vol->id);
-		if (mdm_volume_provisioned(vol) || vol->min_iops)
-			add(sums, vol);
+		add(sums, vol);
 	}
 	free(changed.obj);
 	sums->version = st->version;
@@ -128,6 +135,13 @@ bool mdm_sums_add_volumes(const struct mdm_state *st, uint64_t pool, struct mdm_
 	cap->thin += pool_sums(sums, pool)->thin;
 	cap->thick += pool_sums(sums, pool)->thick;
 	return true;
+}
+
+uint64_t mdm_sums_thin_bytes(const struct mdm_state *st, uint64_t pool)
+{
+	assert(!is_within_command(st));
+	catch_up(st, mdm_sums_of(st));
+	return pool_sums(mdm_sums_of(st), pool)->all_thin;
 }
 
 bool mdm_sums_min_iops(const struct mdm_state *st, uint64_t pool, uint64_t *ret_iops)

@@ -22,7 +22,9 @@ struct mdm_sums *mdm_sums_of(const struct mdm_state *st);
 
 /* Adds the sizes of the provisioned volumes in @pool to @cap. Return: false if it declines. */
 bool mdm_sums_add_volumes(const struct mdm_state *st, uint64_t pool, struct mdm_capacity *cap);
-/* The sum of their minimums. Return: false if it declines. */
+/* The sizes of all its thin volumes, snapshots and clones. Only between commands. */
+uint64_t mdm_sums_thin_bytes(const struct mdm_state *st, uint64_t pool);
+/* The sum of its volumes' minimums. Return: false if it declines. */
 bool mdm_sums_min_iops(const struct mdm_state *st, uint64_t pool, uint64_t *ret_iops);
 
 /* The caller fills it in. [0]: without the failed devices; [1]: with them. */

@@ -11,7 +11,9 @@
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/pg_usage.h"
 #include "mdm/core/control/sealing/holder_space.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/migration/tables.h"
+#include "mdm/core/state/sums.h"
 
 #define UPDATE_MS 250
 
@@ -61,17 +63,25 @@ static void count_devices(struct mdm_service *svc, Pb__PoolShare *share)
 	}
 }
 
+static uint64_t thin_bytes_in(const struct mdm_state *st, uint64_t vtree, uint64_t pool)
+{
+	uint64_t bytes = 0;
+
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vtree, Pb__Volume, vol)
+		bytes += vol->thin && mdm_volume_counts_in(st, vol, pool) ? vol->size : 0;
+	return bytes;
+}
+
 static uint64_t inbound_growth(const struct mdm_state *st, const Pb__PoolShare *share,
 			       uint64_t free)
 {
-	uint64_t all = 0, inbound = 0;
+	uint64_t all = mdm_sums_thin_bytes(st, share->pool), inbound = 0;
 
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (!vol->thin || !mdm_volume_counts_in(st, vol, share->pool))
-			continue;
-		all += vol->size;
-		inbound += ASH_PB_FIND(share, inbound, vtree, vol->vtree) ? vol->size : 0;
-	}
+	MDM_EACH_MIGRATION(st, source, m)
+		if (m->target == share->pool && source->id != share->pool)
+			all += thin_bytes_in(st, m->vtree, share->pool);
+	for (size_t i = 0; i < share->n_inbound; i++)
+		inbound += thin_bytes_in(st, share->inbound[i]->vtree, share->pool);
 	return all > free ? inbound : 0;
 }
 

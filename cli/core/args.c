@@ -11,7 +11,7 @@
 #define ID_DIGITS_MAX 19
 #define TIMEOUT_S_MAX (30 * 86400)
 
-enum { OPT_JSON, OPT_MDM, OPT_TIMEOUT, OPT_HELP };
+enum { OPT_JSON, OPT_MDM, OPT_TIMEOUT, OPT_FRESH, OPT_HELP };
 
 static const struct cli_opt globals[] = {
 	[OPT_JSON] = {.name = "json", .type = CLI_FLAG},
@@ -21,9 +21,17 @@ static const struct cli_opt globals[] = {
 			 .arg = "SECONDS",
 			 .min = 1,
 			 .max = TIMEOUT_S_MAX},
+	[OPT_FRESH] = {.name = "fresh", .type = CLI_FLAG},
 	[OPT_HELP] = {.name = "help", .type = CLI_FLAG},
 	{0},
 };
+
+bool cli_takes_fresh(const struct cli_verb *verb)
+{
+	const char *word = *verb->verb ? verb->verb : verb->noun;
+
+	return cli_word_index("status|list|show|list-migrations|merges", word, strlen(word)) >= 0;
+}
 
 /* Its place in the verb's table, or -1. */
 static int place(const struct cli_verb *verb, const char *name)
@@ -90,6 +98,9 @@ static struct ash_error take_global(struct cli_args *a, const struct cli_opt *o,
 	switch (o - globals) {
 	case OPT_JSON:
 		a->json = true;
+		break;
+	case OPT_FRESH:
+		a->fresh = true;
 		break;
 	case OPT_MDM:
 		a->mdms = text;
@@ -183,7 +194,7 @@ static struct ash_error take_option(struct cli_args *a, int argc, char **argv, i
 	const struct cli_opt *o = own ? own : find_option(globals, word);
 	char *text = strchr(argv[*at], '=');
 
-	if (!o || o->type == CLI_ABSENT)
+	if (!o || o->type == CLI_ABSENT || (o == &globals[OPT_FRESH] && !cli_takes_fresh(a->verb)))
 		return unexpected(a->verb, "unknown option", word);
 	if (o->valued || (o->choices && !strcmp(o->choices, CLI_SWITCH)))
 		return take_switch(a, o, text ? text + 1 : NULL, argc, argv, at);

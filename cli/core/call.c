@@ -8,7 +8,7 @@
 
 #include "cli/core/cli.h"
 #include "common/base/uuid.h"
-#include "common/map/pages.h"
+#include "common/map/roll_call.h"
 
 /* A new leader is there within seconds, or not at all. */
 #define LEADER_MS 5000
@@ -74,8 +74,8 @@ static bool knows_no_address(const struct ash_mgmt_opts *opts)
 	return !opts->mdms && (!env || !*env);
 }
 
-Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req, bool any,
-		   struct ash_error *ret_err)
+static Pb__Reply *ask_once(const struct cli_args *a, const char *mdms, Pb__Request *req, bool any,
+			   struct ash_error *ret_err)
 {
 	struct ash_mgmt_opts opts = {
 		.mdms = mdms ? mdms : a->mdms, .role = "cli", .name = "ashlar", .waits = say_waits};
@@ -108,11 +108,42 @@ struct asker {
 	bool any;
 };
 
-static Pb__Reply *ask_for_page(void *arg, Pb__Request *req, struct ash_error *ret_err)
+static Pb__Reply *ask_mdm(void *arg, Pb__Request *req, struct ash_error *ret_err)
 {
 	const struct asker *asker = arg;
 
-	return cli_ask(asker->args, NULL, req, asker->any, ret_err);
+	return ask_once(asker->args, NULL, req, asker->any, ret_err);
+}
+
+static uint32_t asker_left_ms(void *arg)
+{
+	return cli_left_ms(((const struct asker *)arg)->args);
+}
+
+struct ash_error cli_roll_call(const struct cli_args *a)
+{
+	return ash_roll_call(ask_mdm, asker_left_ms, &(struct asker){a, false}, a->roll_call);
+}
+
+/* A reply is fresh only if the roll call still stands afterwards. The map has no reports. */
+Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req, bool any,
+		   struct ash_error *ret_err)
+{
+	for (;;) {
+		Pb__Reply *reply = ask_once(a, mdms, req, any, ret_err);
+		uint64_t number;
+
+		if (!reply || !a->roll_call || reply->r_case != PB__REPLY__R_QUERY ||
+		    !strcmp(req->query->what, "map"))
+			return reply;
+		number = *a->roll_call;
+		*ret_err = cli_roll_call(a);
+		if (!ash_failed(ret_err) && number == *a->roll_call)
+			return reply;
+		pb__reply__free_unpacked(reply, NULL);
+		if (ash_failed(ret_err))
+			return NULL;
+	}
 }
 
 static Pb__Reply *query(const struct cli_args *a, const char *what, Pb__Selection select, bool any,
@@ -126,7 +157,7 @@ static Pb__Reply *query(const struct cli_args *a, const char *what, Pb__Selectio
 	q.what = (char *)what;
 	q.select = &select;
 	if (!strcmp(what, "map"))
-		return ash_query_pages(ask_for_page, &(struct asker){a, any}, &q, ret_err);
+		return ash_query_pages(ask_mdm, &(struct asker){a, any}, &q, ret_err);
 	if (events && cli_has(a, "after"))
 		q.after = cli_number(a, "after");
 	if (events && cli_has(a, "limit"))
@@ -185,13 +216,13 @@ Pb__Reply *cli_query_any(const struct cli_args *a, const char *what,
 			 struct ash_error *ret_no_leader, struct ash_error *ret_err)
 {
 	uint32_t half = cli_left_ms(a) / 2;
-	struct cli_args first = cli_within(a, half < LEADER_MS ? half : LEADER_MS);
+	struct cli_args first = a->fresh ? *a : cli_within(a, half < LEADER_MS ? half : LEADER_MS);
 	Pb__Reply *reply = query(&first, what, layout_only(), false, ret_err);
 	struct cli_args second = cli_within(a, LEADER_MS);
 
 	*ret_no_leader = ash_error_ok();
 	/* It ends before its time when the answer is no, or when nobody is there at all. */
-	if (reply || ret_err->code != ASH_E_UNREACHABLE || cli_left_ms(&first))
+	if (reply || a->fresh || ret_err->code != ASH_E_UNREACHABLE || cli_left_ms(&first))
 		return reply;
 	*ret_no_leader = *ret_err;
 	reply = query(&second, what, layout_only(), true, ret_err);

@@ -119,7 +119,8 @@ struct cli_value {
 struct cli_args {
 	const struct cli_verb *verb;
 	struct cli_value value[CLI_OPTS_MAX];
-	bool json, help, timeout_given;
+	bool json, help, timeout_given, fresh;
+	uint64_t *roll_call;		/* its number, while a command with --fresh runs */
 	char implied[ASH_NAME_MAX + 1]; /* holds the text of an implied option */
 	const char *mdms;		/* NULL: from the environment */
 	uint32_t timeout_ms;
@@ -152,6 +153,9 @@ extern const struct cli_verb cli_system_verbs[], cli_domain_verbs[], cli_fault_s
 extern const struct cli_verb cli_support_bundle_verbs[];
 
 /* ---------------------------------------------------------------- args.c */
+
+/* Whether @verb has the general option --fresh. */
+bool cli_takes_fresh(const struct cli_verb *verb);
 
 /**
  * cli_parse() - the options of @verb.
@@ -277,6 +281,9 @@ struct cli_args cli_within(const struct cli_args *a, uint32_t ms);
  * time is left for another answer.
  */
 bool cli_pause(const struct cli_args *a);
+
+/* Begins or confirms *a->roll_call; see ash_roll_call(). */
+struct ash_error cli_roll_call(const struct cli_args *a);
 
 /* @mdms: NULL = those of @a. NULL and *ret_err when it failed. */
 Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req, bool any,

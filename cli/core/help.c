@@ -110,6 +110,7 @@ static const struct {
 	 "--mdm HOST:PORT[,...]  MDM addresses (default: $ASHLAR_MDM, then /etc/default/ashlar*)"},
 	{"timeout", "--timeout SECONDS      time limit, such as 90 or 10m (default 20; "
 		    "none for waits)"},
+	{"fresh", "--fresh                first collect a new report from every live daemon"},
 	{"json", "--json                 JSON output; sizes in bytes"},
 	{"help", "--help                 show this help"},
 };
@@ -127,7 +128,8 @@ static void general(FILE *out, const struct cli_verb *v)
 {
 	fputs("\nGeneral options:\n", out);
 	for (size_t i = 0; i < sizeof(general_opts) / sizeof(general_opts[0]); i++)
-		if (!has_own(v, general_opts[i].name))
+		if (!has_own(v, general_opts[i].name) &&
+		    (strcmp(general_opts[i].name, "fresh") != 0 || cli_takes_fresh(v)))
 			fprintf(out, "  %s\n", general_opts[i].text);
 }
 

@@ -126,8 +126,10 @@ static int leading(int argc, char **argv)
 
 static int run_parsed(struct cli_args *a)
 {
-	struct ash_error err = cli_resolve(a);
+	struct ash_error err = a->fresh ? cli_roll_call(a) : ash_error_ok();
 
+	if (!ash_failed(&err))
+		err = cli_resolve(a);
 	if (err.code == ASH_E_USAGE)
 		return usage(&err);
 	if (!ash_failed(&err))
@@ -146,8 +148,10 @@ static int run_verb(const struct cli_verb *verb, int argc, char **argv, FILE *ou
 {
 	struct cli_args args = {.out = out};
 	struct ash_error err = cli_parse(verb, argc, argv, &args);
+	uint64_t roll_call = 0;
 	int code = 0;
 
+	args.roll_call = args.fresh ? &roll_call : NULL;
 	if (ash_failed(&err))
 		code = usage(&err);
 	else if (args.help)

@@ -49,6 +49,7 @@ bool ash_mgmt_is_repeatable(const Pb__Request *req)
 	case PB__REQUEST__R_LOGOUT:
 	case PB__REQUEST__R_ACKNOWLEDGE:
 	case PB__REQUEST__R_ESTIMATE:
+	case PB__REQUEST__R_ROLL_CALL:
 		return true;
 	case PB__REQUEST__R_LOGIN:
 		return !req->login->new_password.len;

@@ -188,6 +188,8 @@ static bool serve_path(struct v1_call *c, char *path)
 	if (!c->resource || !parse_target(c->resource, path, &t))
 		return unknown_path(c);
 	c->r->routine_sample = c->resource->keeps_sample;
+	if (!t.name && is_method(c, "GET"))
+		return v1_load_fresh(c) && serve_target(c, &t);
 	return (v1_load_last_state(c->r) || gw_load_cluster(c->r)) && serve_target(c, &t);
 }
 

@@ -242,6 +242,7 @@ static void add_list(struct document *d, const struct v1_resource *resource)
 	p.summary = "List them, in the order of their ids";
 	operation = add_operation(d, &p, "200", page_of(d, resource->table->name));
 	add_query(operation, v1_page_params);
+	add_query(operation, v1_fresh_params);
 	for (const struct ash_attr *attr = resource->table->attrs; attr->name; attr++) {
 		struct ash_attr filter = {attr->name,
 					  attr->type,
@@ -272,7 +273,7 @@ static void add_resource(struct document *d, const struct v1_resource *resource)
 {
 	struct place p = place_of(resource, "get", "get", true);
 	char name[TEXT_BYTES];
-	json_t *schema;
+	json_t *schema, *get;
 
 	json_array_append_new(d->tags, json_pack("{s:s, s:s}", "name", p.tag, "description",
 						 resource->table->help));
@@ -281,7 +282,9 @@ static void add_resource(struct document *d, const struct v1_resource *resource)
 	add_standard(d, resource, resource->create, "post", "create");
 	p.summary = resource->singleton ? "Get it" : "Get one";
 	schema = named(d, camel(name, p.noun, "", ""), resource_schema(resource));
-	add_headers(add_operation(d, &p, "200", schema), "200");
+	get = add_operation(d, &p, "200", schema);
+	add_headers(get, "200");
+	add_query(get, v1_fresh_params);
 	add_standard(d, resource, resource->patch, "patch", "update");
 	add_standard(d, resource, resource->remove, "delete", "delete");
 	for (const struct v1_action *a = resource->actions; a && a->name; a++) {

@@ -237,6 +237,11 @@ uint64_t v1_id(const struct v1_call *c, const char *name);
 bool v1_flag(const struct v1_call *c, const char *name);
 const char *v1_text(const struct v1_call *c, const char *name);
 
+/* fresh.c */
+extern const struct ash_attr v1_fresh_params[];
+/* Loads the cluster for the GET of a list or object, and takes "fresh" out of its query. */
+bool v1_load_fresh(struct v1_call *c);
+
 /* list.c */
 extern const struct ash_attr v1_page_params[];
 bool v1_list(struct v1_call *c);

@@ -60,6 +60,7 @@
 	X(quorum) \
 	X(service_levels) \
 	X(confirmations) \
+	X(roll_calls) \
 	X(acknowledge) /* last: it marks the reasons of all others */
 /* clang-format on */
 

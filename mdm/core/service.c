@@ -17,6 +17,7 @@
 #include "mdm/core/request/replication/svc_replication.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/restore/restore.h"
+#include "mdm/core/request/roll_call.h"
 #include "mdm/core/request/security/security.h"
 #include "mdm/core/request/security/svc_access.h"
 #include "mdm/core/request/svc_receipt.h"
@@ -322,6 +323,7 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_TARGET_HEARTBEAT:
 		svc_target_heartbeat(s, req->id, req->target_heartbeat);
+		roll_call_hear_target_node(s->svc, s->sdc);
 		break;
 	case PB__REQUEST__R_NETWORK_TEST:
 		svc_network_test(s, req->id, req->network_test);
@@ -332,6 +334,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 	case PB__REQUEST__R_ESTIMATE:
 		svc_estimate(s, req->id, req->estimate);
 		break;
+	case PB__REQUEST__R_ROLL_CALL:
+		svc_roll_call(s, req->id, req->roll_call);
+		break;
 	case PB__REQUEST__R_GET_MAP:
 		svc_get_map(s, req->id, req->get_map);
 		break;
@@ -340,6 +345,7 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_SDR_REPORT:
 		svc_sdr_report(s, req->id, req->sdr_report);
+		roll_call_hear_sdr(s->svc, req->sdr_report);
 		break;
 	case PB__REQUEST__R_SDR:
 		svc_sdr(s, req->id, req->sdr);

@@ -120,6 +120,7 @@ static void merge_silent(Pb__Heartbeat *to, Pb__Heartbeat *from)
 void group_merge_heartbeat(Pb__Heartbeat *to, Pb__Heartbeat *from)
 {
 	to->map_version = MIN(to->map_version, from->map_version);
+	to->roll_call = to->roll_call == from->roll_call ? to->roll_call : 0;
 	to->worst_turn_ms = MAX(to->worst_turn_ms, from->worst_turn_ms);
 	MOVE(to, from, devices);
 	MOVE(to, from, resync);

@@ -67,7 +67,8 @@ static bool at_rest(const struct sds *s, uint64_t now)
 	    s->repair->reconciles.running || s->repair->sync_over || s->repair->stray.op ||
 	    !ash_list_empty(&s->wants) || !ash_list_empty(&s->control->pendings) ||
 	    !ash_list_empty(&s->restless) || !ash_list_empty(&s->handing) || !shard_rests(s) ||
-	    s->control->fault.polls || s->repair->equalizers.running)
+	    s->control->fault.polls || s->control->roll_call.number ||
+	    s->repair->equalizers.running)
 		return false;
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
 		if (s->repair->sync[i].pg)

@@ -77,8 +77,16 @@ class DevCluster(Cluster):
         """Of the events with these codes."""
         return [e["message"] for e in self.ashlar("event", "list", "--limit", 1000)["events"] if e["code"] in codes]
 
+    def fresh(self, *args):
+        """The JSON of a status, list or show. It and all later figures include everything that has happened."""
+        return self.ashlar(*args, "--fresh", "--timeout", 120, timeout=140)
+
+    def roll_call(self) -> None:
+        """For figures that are read in another way."""
+        self.fresh("mdm", "list")
+
     def allocated(self, name):
-        for v in self.ashlar("volume", "list")["volumes"]:
+        for v in self.fresh("volume", "list")["volumes"]:
             if v["name"] == name:
                 return v["allocated_bytes"]
         raise AssertionError(f"volume {name} is not listed")

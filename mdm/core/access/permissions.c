@@ -59,6 +59,7 @@ static const struct access_permission table[] = {
 	ALLOW("query.io-rates", ANY_READER),
 	ALLOW("query.io-totals", ANY_READER),
 	ALLOW("query.*", MDM_READ),
+	ALLOW("roll_call", ANY_READER),
 	ALLOW("admin", ANY_READER), /* without a command, it tests for leadership */
 	ALLOW("upgrade.dry_run", MDM_READ),
 	ALLOW("receipt", ANY_READER), /* only its own */

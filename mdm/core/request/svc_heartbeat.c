@@ -15,7 +15,7 @@
 #include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/leader/hooks.h"
-#include "mdm/core/request/request.h"
+#include "mdm/core/request/roll_call.h"
 
 /* The counters begin anew with each process. */
 static uint64_t grown(uint64_t from, uint64_t to)
@@ -159,6 +159,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		service_levels_take(svc, r->io);
 		drill_take_io(svc, r->io);
 		hb.challenge = svc_sds(svc, sds->id)->twin_ns;
+		hb.roll_call = roll_call_hear_sds(svc, sds->id, r);
 		hb.count_clients = links_ask_clients(svc, sds->id);
 		hb.list_nodes = lacks_nodes(svc, r);
 		ledger_tell_sds(svc, sds, r, &hb);

@@ -14,6 +14,14 @@
 
 #define REPORT_MAX 512u /* PG changes in one report */
 
+struct sds_roll_call {
+	uint64_t number;   /* 0: none */
+	uint64_t version;  /* of the map that the answer needs */
+	uint64_t since_ns; /* when this reactor had that map; only later counts are fresh */
+	enum { ROLL_CALL_COUNTS, ROLL_CALL_READY, ROLL_CALL_TOLD } stage;
+	uint64_t in_flight; /* the number of a complete report that awaits its reply */
+};
+
 struct sds_control {
 	bool ctl_up, registering, getting_map, map_due, beating;
 	bool reporting;
@@ -37,6 +45,7 @@ struct sds_control {
 	struct ash_htab merges_wanted;
 	struct ash_htab listed_empty; /* merging layers that were empty at the last list of nodes */
 	struct sds_fault fault;
+	struct sds_roll_call roll_call;
 };
 
 /* mdm_link.c */
@@ -55,6 +64,15 @@ void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb, bool lists);
 void snapshots_report_end(Pb__Heartbeat *hb);
 void snapshots_heartbeat_reply(struct sds *s, const Pb__HeartbeatReply *reply);
 void snapshots_destroy(struct sds *s);
+/* roll_call.c */
+void roll_call_take(struct sds *s, const Pb__HeartbeatReply *reply);
+void roll_call_turn(struct sds *s, uint64_t now);
+/* Return: this heartbeat must have every kind of report. roll_call_end_report() follows its reply.
+ */
+bool roll_call_begin_report(struct sds *s, uint64_t now);
+void roll_call_end_report(struct sds *s, bool taken);
+/* For Heartbeat.roll_call, once the devices' reports are filled in. */
+uint64_t roll_call_answer(const struct sds *s, bool complete);
 /* mdm_report.c */
 void mdm_report(struct sds *s);
 /* mdm_pending.c: fences and tombstones that wait for us */

@@ -366,6 +366,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
 	s->control->challenge = reply->heartbeat->challenge;
+	roll_call_take(s, reply->heartbeat);
 	share_update(s, reply->heartbeat);
 	volume_class_heartbeat_reply(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
@@ -390,6 +391,13 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	} else {
 		s->control->map_due = false;
 	}
+}
+
+static void beaten_completely(void *arg, int result, const Pb__Reply *reply)
+{
+	roll_call_end_report(arg, !result && reply->r_case == PB__REPLY__R_HEARTBEAT &&
+					  reply->heartbeat->registered);
+	beaten(arg, result, reply);
 }
 
 /* What one heartbeat points into. */
@@ -649,7 +657,7 @@ static void beat(struct sds *s, uint64_t now)
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
 	struct beat b = {0};
-	bool slow = list_is_due(s, now);
+	bool complete = roll_call_begin_report(s, now), slow = complete || list_is_due(s, now);
 	Pb__NodeUse **nodes;
 
 	put_devices(s, &b, slow);
@@ -678,6 +686,8 @@ static void beat(struct sds *s, uint64_t now)
 	put_clients(s, &hb, now);
 	hb.worst_turn_ms = s->control->worst_turn_ms;
 	hb.challenge = s->control->challenge;
+	hb.knows_roll_calls = true;
+	hb.roll_call = roll_call_answer(s, complete);
 	hb.session.data = s->cfg.session;
 	hb.session.len = 16;
 	hb.sds = s->self;
@@ -688,7 +698,7 @@ static void beat(struct sds *s, uint64_t now)
 	req.r_case = PB__REQUEST__R_HEARTBEAT;
 	req.heartbeat = &hb;
 	s->control->beating = true;
-	s->ctl->ops->call(s->ctl, &req, 1000, beaten, s);
+	s->ctl->ops->call(s->ctl, &req, 1000, complete ? beaten_completely : beaten, s);
 	sds_iostat_report_end(s);
 	snapshots_report_end(&hb);
 	free(nodes);
@@ -709,6 +719,8 @@ void mdm_turn(struct sds *s)
 	if (s->map_wanted && s->registered && !s->control->getting_map && now >= s->control->map_ns)
 		get_map(s);
 	mdm_report(s);
+	if (s->control->roll_call.number)
+		roll_call_turn(s, sds_now(s));
 	if (s->report_due && s->registered)
 		beat(s, sds_now(s));
 }

@@ -121,6 +121,12 @@ static void send_report(struct sds *s, uint64_t now)
 	network->next_report_ns = now + ash_path_report_send(report, s->ctl);
 }
 
+void addresses_report_now(struct sds *s, uint64_t now)
+{
+	if (s->network->next_report_ns)
+		send_report(s, now);
+}
+
 void addresses_tick(struct sds *s, uint64_t now)
 {
 	const struct ash_map_sds *self = ash_map_sds(s->map, s->self);

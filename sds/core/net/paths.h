@@ -57,5 +57,7 @@ void port_probe_start(struct sds *s); /* the map has news of an SDS */
 void port_probe_tick(struct sds *s, uint64_t now);
 
 void addresses_tick(struct sds *s, uint64_t now);
+/* Sends a path report, unless it has yet to send its first. */
+void addresses_report_now(struct sds *s, uint64_t now);
 
 #endif

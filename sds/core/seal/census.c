@@ -50,7 +50,8 @@ struct census_device {
 struct census {
 	bool running, listed;
 	uint64_t state; /* a hash of what the last census has seen */
-	uint64_t begun_ns, next_ns;
+	uint64_t begun_ns, ended_ns, next_ns;
+	uint64_t counted_ns;	 /* when the last complete one began */
 	uint64_t version;	 /* of the map when it began */
 	uint64_t volume;	 /* the last that was listed */
 	struct ash_htab layers;	 /* struct live_layer */
@@ -460,6 +461,8 @@ static void advance(struct sds *s, struct census *c, uint64_t now)
 		if (!c->tally && !begin_next_device(s, c)) {
 			forget_layers(c);
 			c->running = false;
+			c->counted_ns = c->begun_ns;
+			c->ended_ns = now;
 			c->next_ns = now + PAUSE_NS + REST * (now - c->begun_ns);
 			return;
 		}
@@ -483,6 +486,21 @@ void census_tick(struct sds *s, uint64_t now)
 		begin(s, c, now);
 	if (c->running)
 		advance(s, c, now);
+}
+
+bool census_recount(struct sds *s, uint64_t since_ns)
+{
+	struct census *c = s->seal->census;
+
+	if (!c)
+		return !is_needed(s);
+	if (c->counted_ns > since_ns)
+		return true;
+	if (!c->running) {
+		c->state = 0; /* the hash misses writes that are not journaled yet */
+		c->next_ns = MIN(c->next_ns, c->ended_ns + (c->ended_ns - c->begun_ns));
+	}
+	return false;
 }
 
 bool census_rests(const struct sds *s)

@@ -168,7 +168,19 @@ void seal_report_begin(struct sds_dev *dev, Pb__DeviceStats *stats, bool slow)
 	stats->seal = new_report(sd);
 	dev->s->seal->reported += stats->seal->n_uses;
 	sd->news = false;
+	sd->sent_ns = sd->counted_ns;
 	sd->report_ns = now + stats->seal->n_uses * NS_PER_ENTRY;
+}
+
+bool seal_has_sent(const struct sds *s, uint64_t since_ns)
+{
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state == DEV_OPEN && dev->seal && dev->seal->sent_ns <= since_ns)
+			return false;
+	}
+	return true;
 }
 
 void seal_report_end(struct sds *s, Pb__DeviceStats *stats)

@@ -410,6 +410,7 @@ static void end_pass(struct sds_dev *dev, uint64_t now)
 
 	sd->pass.running = false;
 	sd->pass.ended_ns = now;
+	sd->counted_ns = sd->pass.begun_ns;
 	sd->pass.took_ns = now - sd->pass.begun_ns;
 	sd->blocked = false;
 	sd->exhausted = sd->pass.pressed && !sd->pass.due;
@@ -441,6 +442,11 @@ static bool work_has_ended(const struct sds_dev *dev)
 static bool repair_is_unreported(const struct seal_device *sd)
 {
 	return sd->news && sd->work[SEAL_REPAIR].succeeded;
+}
+
+void seal_want_pass(struct seal_device *sd, uint64_t since_ns)
+{
+	sd->pass.wanted |= sd->pass.begun_ns <= since_ns && !repair_is_unreported(sd);
 }
 
 static bool pass_is_due(struct sds_dev *dev, uint64_t now)

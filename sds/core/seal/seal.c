@@ -87,6 +87,26 @@ void seal_tick(struct sds *s, uint64_t now)
 	}
 }
 
+bool seal_recount(struct sds *s, uint64_t since_ns, uint64_t now)
+{
+	bool counted = true;
+
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state != DEV_OPEN)
+			continue;
+		if (!dev->seal) {
+			counted &=
+				!(ash_map_features(s->map) & ASH_GATE_SEALING) || !is_needed(dev);
+			continue;
+		}
+		seal_want_pass(dev->seal, since_ns);
+		counted &= dev->seal->counted_ns > since_ns && now >= dev->seal->report_ns;
+	}
+	return counted;
+}
+
 /* The turn that follows does the work. */
 static void on_wake(struct ash_timer *timer)
 {

@@ -157,10 +157,11 @@ struct seal_device {
 	struct ash_htab named;	/* device number: struct seal_named */
 	struct ash_htab damage; /* hash of layer and chunk: list of struct seal_damage */
 	struct seal_heat *heat;
-	struct seal_summary summary; /* of the last pass */
-	bool news;		     /* its results have not been sent */
-	uint64_t report_ns;	     /* news wait until then */
-	uint64_t floor_ns;	     /* from then on a seal is due by the minimum rate */
+	struct seal_summary summary;  /* of the last pass */
+	bool news;		      /* its results have not been sent */
+	uint64_t counted_ns, sent_ns; /* when the last pass began, and the last reported one */
+	uint64_t report_ns;	      /* news wait until then */
+	uint64_t floor_ns;	      /* from then on a seal is due by the minimum rate */
 	uint64_t small_ns; /* no small overlay is resealed before then, unless that is urgent */
 	uint64_t shed_ns;  /* no shard leaves a device that is merely too full before then */
 	uint64_t tight_ns; /* holders have refused a fold, so folds use their spare until then */
@@ -248,6 +249,9 @@ static inline uint8_t *seal_job_area(const struct seal_job *job)
 
 /* seal.c */
 /* The device's state, which is created if necessary. */
+/* scan.c: brings the next pass forward, unless one has begun after @since_ns. */
+void seal_want_pass(struct seal_device *sd, uint64_t since_ns);
+
 struct seal_device *seal_device_of(struct sds_dev *dev);
 void seal_wake(struct sds *s, uint64_t at_ns);
 

@@ -45,6 +45,8 @@ uint32_t survey_plain_stream(const uint64_t *blocks);
 
 /* census.c */
 void census_tick(struct sds *s, uint64_t now);
+/* Brings the next census forward. Return: one that began after @since_ns has ended. */
+bool census_recount(struct sds *s, uint64_t since_ns);
 bool census_rests(const struct sds *s);
 /* NULL if there is nothing to send. Valid until the next tick. */
 Pb__SpaceReport *census_report(struct sds_dev *dev, bool slow);

@@ -96,7 +96,7 @@ def assert_like_missing(send, foreign, missing=MISSING):
 
 # ---------------------------------------------------------------- the MDM's protocol
 
-OPEN_REQUESTS = ("hello ping enrol login logout renew who_am_i receipt query.map query.status query.system "
+OPEN_REQUESTS = ("hello ping enrol login logout renew who_am_i receipt roll_call query.map query.status query.system "
                  "query.targets query.io-rates query.io-totals").split()
 OPEN_COMMANDS = (r"/(volume_(add|set|label|delete)|undelete|migrate|map(_set|_move)?|unmap|snapshot(_set|_policy)?|"
                  r"revert|(un)?publish|(publication|host_group)\..*|remove\.(volume|mapping)|"

@@ -6,6 +6,7 @@ ashlar_unit_test(test_mdm_pg SOURCES test_pg.c random.c cmd.c LIBS ashlar_mdm_co
 ashlar_unit_test(test_mdm_placement_rules SOURCES test_placement_rules.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_placement SOURCES test_placement.c LIBS ashlar_mdm_core m)
 ashlar_unit_test(test_mdm_service SOURCES test_service.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_roll_call SOURCES test_roll_call.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_terms SOURCES test_terms.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_clients SOURCES test_clients.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_garbage SOURCES test_garbage.c desk.c cmd.c LIBS ashlar_mdm_core)

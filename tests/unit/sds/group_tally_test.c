@@ -60,9 +60,24 @@ static void a_run_is_done_once_both_reactors_say_so(void **state)
 	}
 }
 
+static void a_roll_call_is_answered_only_by_all_reactors(void **state)
+{
+	const uint64_t answers[][3] = {{7, 7, 7}, {7, 0, 0}, {0, 7, 0}, {7, 8, 0}};
+
+	for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+		Pb__Heartbeat first = PB__HEARTBEAT__INIT, second = PB__HEARTBEAT__INIT;
+
+		first.roll_call = answers[i][0];
+		second.roll_call = answers[i][1];
+		group_merge_heartbeat(&first, &second);
+		assert_int_equal(first.roll_call, answers[i][2]);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_roll_call_is_answered_only_by_all_reactors),
 		cmocka_unit_test(a_repeated_count_replaces_only_its_own),
 		cmocka_unit_test(a_run_is_done_once_both_reactors_say_so)};
 

@@ -28,8 +28,6 @@ struct svc_replication {
 
 /* Records the report, and activates its daemon if no other is active. Return: it is active. */
 bool replication_heartbeat(struct mdm_service *svc, const Pb__SdrReport *report);
-/* The last report of a running daemon, or NULL. @at: below SDR_DAEMONS_MAX. */
-const Pb__SdrReport *replication_daemon(struct mdm_service *svc, size_t at);
 const Pb__SdrReport *replication_active(struct mdm_service *svc);
 /* Whether a running daemon would have been heard by now. */
 bool replication_is_known(struct mdm_service *svc);

@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import signal
-import time
 from collections.abc import Iterator
 
 from lib.devcluster import Cluster
@@ -101,21 +100,6 @@ class DevCluster(Cluster):
         """A server that is dead is known to be. That groups have one copy may be over before anybody looks."""
         wait_until(f"the loss of {name} to be noticed", 20, lambda: any(
             s["name"] == name and s["state"] == "down" for s in self.ashlar("sds", "list")["sds"]))
-
-    def wait_fresh_reports(self):
-        """Afterwards the counters of every device that is up include all that happened before the call.
-
-        The SDSs must have this host's monotonic clock. Usage by volume and sealing counts come in slower reports.
-        """
-        from lib.access import Connection  # protobuf is slow to import in a guest
-        began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-
-        def are_fresh():
-            up = {each["id"] for each in self.ashlar("device", "list")["devices"] if each["state"] == "up"}
-            leader = Connection(self, self.env["ASHLAR_CREDENTIALS"] if self.data()["secure"] else None, source="")
-            reports = leader.call(query={"what": "status"}).query.devices
-            return up <= {each.device for each in reports if each.sampled_ns > began}
-        wait_until("a fresh report of every device", 20, are_fresh)
 
     def wait_in_sync(self, seconds=120):
         def healthy():

@@ -126,5 +126,5 @@ def check_saturation_is_harmless(load: Greedy, rounds: int, seconds: float) -> N
     report = load.end(LONGEST_WAIT_MS)
     assert report["flush"]["ops"]
     assert not load.has_reconnected(), load.log
-    c.wait_fresh_reports()
+    c.roll_call()
     assert not harm(c), harm(c)

@@ -55,9 +55,9 @@ def test_jobs_share_a_volume(cluster, fio, volume):
                "--size=4M", "--offset_increment=16M", "--sync=dsync", "--end_fsync=1")
     assert done["write"]["io_bytes"] == 3 * 4 << 20
     assert done["sync"]["total_ios"] >= 3 * 64
-    wait_until("the space to be taken", 30, lambda: cluster.allocated(volume) > 0)
+    assert cluster.allocated(volume) > 0
     run(cluster, fio, "--volume=vf", "--rw=trim", "--bs=1M")
-    wait_until("the space to be free", 30, lambda: cluster.allocated(volume) == 0)
+    assert cluster.allocated(volume) == 0
 
 
 def test_it_says_what_is_wrong(cluster, fio):

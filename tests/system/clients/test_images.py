@@ -10,7 +10,6 @@ import subprocess
 import pytest
 
 from lib.env import LONG
-from lib.wait import wait_until
 
 LONG_BYTES = 3 << 29
 
@@ -67,9 +66,9 @@ def test_image_survives(cluster, image, tmp_path, tool):
         run("qemu-img", "convert", "-f", "raw", "-O", "raw", server.uri, back)
     assert filecmp.cmp(image, back, shallow=False), "what was read back differs"
     run("/sbin/e2fsck", "-fn", back)
-    # Only what was written takes space, and holes are shown as holes. Servers report it now and then.
+    # Only what was written takes space, and holes are shown as holes.
     expected = chunks_of(image) << 20
-    wait_until("all that was written to be reported", 60, lambda: cluster.allocated(name) >= expected)
+    assert cluster.allocated(name) >= expected
     assert cluster.allocated(name) <= expected * 1.02 + (8 << 20)
     parts = json.loads(run("qemu-img", "map", "--output=json", "-f", "raw", server.uri))
     holes = sum(p["length"] for p in parts if p["zero"])

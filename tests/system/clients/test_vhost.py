@@ -54,7 +54,7 @@ def test_commands(cluster):
     assert client.read(0, len(model)) == model
     assert client.check(client.submit(GET_ID, length=20, segment=7)) == b"commands".ljust(20, b"\0")
     client.check(client.submit_range(DISCARD, 0, len(model)))
-    wait_until("the discard to free the space", 30, lambda: cluster.allocated("commands") == 0)
+    assert cluster.allocated("commands") == 0
     assert server.end() == 0 and not os.path.exists(server.socket("commands"))
 
 

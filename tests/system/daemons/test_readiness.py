@@ -42,5 +42,4 @@ def test_fresh_reports_include_the_last_write(make_cluster):
     disk.connect_uri(c.nbd("v").uri)
     for mib in range(1, 6):
         disk.pwrite(b"x" * (1 << 20), mib << 20)
-        c.wait_fresh_reports()
-        assert [device["used_bytes"] for device in c.ashlar("device", "list")["devices"]] == [mib << 20] * 2
+        assert [device["used_bytes"] for device in c.fresh("device", "list")["devices"]] == [mib << 20] * 2

@@ -20,7 +20,8 @@ def test_exactly_the_admitted_steps_start(make_cluster):
         c.control("kill", "sds")
         c.control("start", "sds")
         turnstile.wait_reached()
-        sealing.wait_shown(c, "the counts", lambda s: (s["sealed_chunks"], s["hot_bytes"]) == (3, 5 * MIB))
+        pool = c.fresh("pool", "show", "pool1")
+        assert (pool["sealed_chunks"], pool["hot_bytes"]) == (3, 5 * MIB)
         assert turnstile.passed() == 3
     sealing.seal(c, "v")
     assert_contents(c, {"v": data})

@@ -191,7 +191,8 @@ def test_read_caches_only_cost_speed(make_cluster):
     add(c, path, "write-back")
     wait_used(c, path, "dirty_bytes")
     c.ashlar("cache", "set", "--sds", "sds1", "--path", path, "--mode", "read", "--wait")
-    wait_until("no dirty data", 10, lambda: cache(c, path)["dirty_bytes"] == 0)
+    c.roll_call()
+    assert cache(c, path)["dirty_bytes"] == 0
     c.ashlar("cache", "set", "--sds", "sds1", "--ram", "32MiB")
     wait_used(c, "RAM", "read_hits")
     c.ashlar("cache", "set", "--sds", "sds2", "--ram", "1TiB")
@@ -250,7 +251,8 @@ def test_bad_caches_are_refused(make_cluster):
 @pytest.mark.full
 def test_a_pool_can_require_encryption(make_cluster):
     c = make_cluster(*SMALL, "--mdm", "1")
-    wait_until("the disk to be reported", 10, lambda: devices(c)[0]["detected_media"])
+    c.roll_call()
+    assert devices(c)[0]["detected_media"]
     if devices(c)[0]["encrypted"]:
         pytest.skip("the test directory is on an encrypted file system")
     assert "not encrypted" in refusal(c, "pool", "set", "pool1", "--require-encryption")

@@ -88,8 +88,7 @@ def test_a_scrub_repairs_the_disk_behind_a_cache(make_cluster, mode):
         rot_all(disk(c, sds), blocks)
         scrub(c)
         wait_on_disks(c, blocks)
-        wait_until("each error to count once", 20,
-                   lambda: c.ashlar("device", "show", f"{sds}-d1")["repaired_blocks"] == 2 * len(blocks))
+        assert c.fresh("device", "show", f"{sds}-d1")["repaired_blocks"] == 2 * len(blocks)
     assert c.ashlar("scrub", "show", "--pool", "pool1")["lost_blocks"] == 0
 
 

@@ -90,7 +90,8 @@ def test_clean_lines_survive_a_restart_but_no_crash(make_cluster: MakeCluster, m
     s.heat()
     s.stop()
     assert "event=cache_warm" in s.start()
-    wait_until("the report", 10, lambda: (s.row("sds1")["kept_bytes"] or 0) > len(OFFSETS) * BLOCK // 3)
+    s.c.roll_call()
+    assert (s.row("sds1")["kept_bytes"] or 0) > len(OFFSETS) * BLOCK // 3
     assert s.row("sds1")["dropped_bytes"] == 0
     s.stop()
     s.write(b"second")  # the resync must replace kept lines
@@ -115,7 +116,8 @@ def test_a_disk_that_has_changed_without_its_cache_starts_cold(make_cluster: Mak
     s.stop()
     aside.rename(ssd)
     assert "the disk was used" in s.start()
-    wait_until("the report", 10, lambda: s.row("sds1")["dropped_bytes"])
+    s.c.roll_call()
+    assert s.row("sds1")["dropped_bytes"]
     s.verify_alone()
 
     s.heat()

@@ -48,7 +48,8 @@ def fill(c: DevCluster) -> nbd.NBD:
     failed = 0
     while failed < 4:
         failed += len(refusals(disk, [next(chunks)]))
-    wait_until("the pool to be reported full", 20, lambda: shown(c)["free_bytes"] < 24 * MIB)
+    c.roll_call()
+    assert shown(c)["free_bytes"] < 24 * MIB
     return disk
 
 

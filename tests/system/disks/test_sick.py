@@ -109,7 +109,7 @@ def test_rot_is_found_and_healed_without_a_read(three):
         c.ashlar("scrub", "start", "--pool", "pool1")
         wait_until("the scrub to end", 90, lambda: c.ashlar("scrub", "show", "--pool", "pool1")["state"] == "scheduled")
         assert places(disk, mark * 128) == held
-        wait_until("the errors to be counted", 20, lambda: c.ashlar("device", "show", "--device", "sds2-d1")["repaired_blocks"] == len(held))
+        assert c.fresh("device", "show", "--device", "sds2-d1")["repaired_blocks"] == len(held)
         assert c.ashlar("scrub", "show", "--pool", "pool1")["different_blocks"] == 0
         wait_until("the errors to be told", 30, lambda: any(e["code"] == "DEVICE_ERRORS" and "sds2-d1" in e["object"]
                                                            for e in c.ashlar("event", "list")["events"]))

@@ -30,7 +30,7 @@ def test_freed_reads_as_zeros_and_space_returns(cluster):
     server = cluster.nbd("space")
     h = connect(server)
     fill(h, size)
-    wait_until("the space of a full volume to be counted", 20, lambda: cluster.allocated("space") == size)
+    assert cluster.allocated("space") == size
     model = bytearray(h.pread(size, 0) if size <= 32 * MIB else b"".join(h.pread(MIB, o) for o in range(0, size, MIB)))
     rng = random.Random(7)
     for i in range(200):
@@ -46,7 +46,7 @@ def test_freed_reads_as_zeros_and_space_returns(cluster):
     for offset in range(0, size, MIB):
         assert h.pread(MIB, offset) == model[offset:offset + MIB], f"wrong data in the MiB at {offset}"
     h.trim(size, 0)
-    wait_until("the space to be back", 20, lambda: cluster.allocated("space") == 0)
+    assert cluster.allocated("space") == 0
     assert not any(h.pread(MIB, size - MIB))
     h.shutdown()
     server.stop()

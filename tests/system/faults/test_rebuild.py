@@ -75,7 +75,7 @@ def test_a_server_that_was_away_gets_only_what_changed(make_cluster, tmp_path):
     c.wait_in_sync(60)
     with open(acks, "rb") as f:
         changed = 4096 * len({block for block, _ in struct.iter_unpack("<QQ", f.read()[16:])})
-    c.wait_fresh_reports()
+    c.roll_call()
     assert changed <= sent() - before <= 1.1 * changed
     compare_copies(c, tmp_path)
 
@@ -107,6 +107,6 @@ def test_a_restart_compares_only_what_was_changed_lately(make_cluster, tmp_path,
     c.control("start", "sds2")
     wait_until("it to be up", 30, lambda: c.ashlar("sds", "list")["sds"][1]["state"] == "up")
     c.wait_in_sync(60)
-    c.wait_fresh_reports()
+    c.roll_call()
     assert 4 << 20 <= compared() - before <= 16 << 20
     compare_copies(c, tmp_path)

@@ -105,7 +105,7 @@ def test_the_preferred_site_survives_every_link_cut(make_cluster):
             wait_until("the leader to be at west", 35, lambda: c.leader() == "mdm2", pause=0.5)
             wan.cut("east", "west")
             wait_until("every PG to lose a replica", 20, lambda: pool(c)["degraded_pgs"] == 32)
-            c.wait_fresh_reports()
+            c.roll_call()
             held = wait_until("one site to hold all in-sync replicas", 20,
                               lambda: (n := per_site(c, "copies")) and 0 in n.values() and n)
             assert held == {"east": 0, "west": 32}

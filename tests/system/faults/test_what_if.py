@@ -30,7 +30,7 @@ def ready(api: Native, path: str, **query: object) -> Json:
 
 def store(c: DevCluster, mib: int) -> None:
     sealing.create(c, "v", bytes([1]) * (mib * MIB))
-    wait_until("the usage", 20, lambda: c.allocated("v") == sealing.shown(c)["used_bytes"] == mib * MIB)
+    assert c.allocated("v") == sealing.shown(c)["used_bytes"] == mib * MIB
 
 
 def test_a_fault_set_fails_as_predicted(make_cluster: MakeCluster) -> None:
@@ -106,7 +106,8 @@ def test_shards_in_a_cold_pool(make_cluster: MakeCluster) -> None:
 
     def shard_bytes() -> int:
         return sum(s["lost_shard_bytes"] for s in what_if(c, "--kind", "device")["scenarios"])
-    wait_until("the shards to be reported", 20, lambda: shard_bytes() >= 24 * MIB)
+    c.roll_call()
+    assert shard_bytes() >= 24 * MIB
     fullest = max(what_if(c, "--kind", "device")["scenarios"], key=lambda s: s["lost_shard_bytes"])
     said = what_if(c, "--device", fullest["name"])
     assert [(pool["name"], pool["outcome"]) for pool in said["pools"]] == [("pool2", "rebuilds")]

@@ -39,7 +39,7 @@ def used_mib(c):
     seen = [None]
 
     def is_steady():
-        c.wait_fresh_reports()
+        c.roll_call()
         seen.append(sealing.raw_bytes(c) / 2 / MIB)
         return seen[-1] == seen[-2]
     wait_merged(c)

@@ -310,7 +310,8 @@ def test_snapshots_taken_and_merged_after_the_backup(make_cluster):
 
     snapshot("old", 1)
     s.ashlar("mdm", "backup", str(s.backup))
-    wait_until("two layers", 20, lambda: used() == 65 * MIB)  # the newer one fits a shared extent
+    s.c.roll_call()
+    assert used() == 65 * MIB  # the newer one fits a shared extent
     s.ashlar("snapshot", "delete", "old", "--force")
     del s.contents["old"]
     wait_until("the merge", 30, lambda: used() == 64 * MIB)

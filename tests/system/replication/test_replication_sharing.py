@@ -60,7 +60,7 @@ def test_a_fast_transfer_stops_at_95_percent(make_cluster):
     main.ashlar("replication", "sync", "g")
     wait_group(main, seconds=60, state="stalled", error="pool is full")
     # The transfer ends at its first refusal, which the fullest device gives a little before the others.
-    wait_until("the usage to be reported", 20, lambda: dr.ashlar("pool", "show", "pool1")["used_bytes"] > 0.9 * usable)
+    assert dr.fresh("pool", "show", "pool1")["used_bytes"] > 0.9 * usable
     assert dr.ashlar("pool", "show", "pool1")["used_bytes"] <= 0.95 * usable + 2 * MIB
 
 

@@ -261,8 +261,8 @@ def fill(c):
     with attached(c, "hog") as disk, pytest.raises(nbd.Error, match="No space"):
         for at in range(0, 1024 * MIB, MIB):
             disk.pwrite(b"h" * BLOCK, at)
-    wait_until("the pool to be reported as full", 20,
-               lambda: (pool := c.ashlar("pool", "show", "pool1"))["used_bytes"] > 0.95 * pool["usable_bytes"], 0.1)
+    pool = c.fresh("pool", "show", "pool1")
+    assert pool["used_bytes"] > 0.95 * pool["usable_bytes"]
 
 
 @pytest.mark.ci

@@ -263,7 +263,8 @@ def fill_family(c: DevCluster) -> None:
 def test_an_estimate_is_within_a_tenth(make_cluster: MakeCluster, fill: Callable[[DevCluster], None]) -> None:
     c = start(make_cluster, code=())
     fill(c)
-    wait_until("the usage reports", 10, lambda: raw_bytes(c) >= estimate(c)["current_bytes"])
+    c.roll_call()
+    assert raw_bytes(c) >= estimate(c)["current_bytes"]
     predicted = assert_predicts(c, *WIDE)
     assert predicted["exempt_bytes"] == (3 * 32 * MIB if fill is fill_family else 0)
     if fill is fill_mixed:  # from shards, and back to mirrors

@@ -115,10 +115,11 @@ def test_data_moves_to_the_cold_pool_and_returns_when_it_is_hot(make_cluster: Ma
     c.ashlar("pool", "set", "pool1", "--cold-pool", "pool2")
     data = sealed(c, "v", sealing.noise(16))
     sealing.wait_raw(c, 0)
-    wait_until("the shards to be counted", 20, lambda: sealing.raw_bytes(c, "pool2") >= 24 * MIB)
+    c.roll_call()
+    assert sealing.raw_bytes(c, "pool2") >= 24 * MIB
     with attached(c, "v") as disk:
         disk.pwrite(data[:MIB], 0)
-        wait_shown(c, "the written chunk to be hot", lambda s: s["hot_bytes"] == MIB)
+        assert c.fresh("pool", "show", "pool1")["hot_bytes"] == MIB
 
         def read_is_hot() -> bool:
             for _ in range(20):

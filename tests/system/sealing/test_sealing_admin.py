@@ -85,7 +85,7 @@ def test_health_and_guards_follow_the_shards(make_cluster: MakeCluster) -> None:
     assert "Sealed data" in c.run("status").stdout
 
     with sealing.without(c, "sds1"):
-        sealing.wait_shown(c, "degraded chunks", lambda s: s["at_risk_chunks"])
+        assert c.fresh("pool", "show", "pool1")["at_risk_chunks"]
         assert "SHARDS_DEGRADED" in sealing.reasons(c)
         assert c.run("wait", "healthy", "--timeout", "3").returncode == 3
         # Every PG could spare a replica, but the chunks have no shard to spare.
@@ -101,7 +101,7 @@ def test_health_and_guards_follow_the_shards(make_cluster: MakeCluster) -> None:
     c.ashlar("wait", "healthy", "--timeout", 60, timeout=80)
 
     c.ashlar("sds", "enter-maintenance", "sds2", "--wait", "--timeout", 60, timeout=80)
-    sealing.wait_shown(c, "degraded chunks", lambda s: s["degraded_chunks"])
+    assert c.fresh("pool", "show", "pool1")["degraded_chunks"]
     assert c.status()["health"] == "ok"
     c.ashlar("sds", "exit-maintenance", "sds2", "--wait", "--timeout", 60, timeout=80)
     assert sealing.shown(c)["degraded_chunks"] == 0
@@ -117,7 +117,7 @@ def test_the_native_api_metrics_and_alert_rules(make_cluster: MakeCluster, tmp_p
     assert problem(native.patch, pool, erasure_code="4+3") == ("invalid", "erasure_code")
     assert native.wait(native.patch(pool, erasure_code="2+1", compression="zstd"))["state"] == "succeeded"
     assert native.wait(native.post(f"{volume}/actions/seal"))["state"] == "succeeded"
-    wait_until("the figures", 20, lambda: native.get(volume)["sealed_bytes"] == 8 * MIB)
+    assert native.get(volume, fresh=True)["sealed_bytes"] == 8 * MIB
     assert 150 <= native.get(pool)["shard_percent"] <= 160
     wait_until("every replica to report its freed extents", 20,
                lambda: native.get(volume)["allocated_bytes"] == 8 * MIB)

@@ -19,8 +19,8 @@ def test_the_free_space_can_be_written_during_an_unsealing(make_cluster):
     with c.turnstile("seal") as turnstile:
         c.ashlar("pool", "set", "pool1", "--compression", "off")
         turnstile.admit(16)
-        wait_until("the data to be charged as mirrors", 20,
-                   lambda: abs((pool := shown(c))["usable_bytes"] - pool["free_bytes"] - len(data)) <= 4 * MIB)
+        pool = c.fresh("pool", "show", "pool1")
+        assert abs(pool["usable_bytes"] - pool["free_bytes"] - len(data)) <= 4 * MIB
         more = create(c, "w", b"w" * (28 * MIB))
         assert shown(c)["sealing"] != "off"
     wait_unsealed(c)

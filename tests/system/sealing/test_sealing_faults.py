@@ -48,7 +48,7 @@ def test_a_lost_server_is_repaired_and_two_more_may_fail(make_cluster: MakeClust
     c = start(make_cluster)
     data = sealed(c, "v", mixed(16))
     c.control("kill", "sds1")
-    wait_shown(c, "the missing shards", lambda s: s["degraded_chunks"])
+    assert c.fresh("pool", "show", "pool1")["degraded_chunks"]
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)
     wait_protected(c)
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", 3600)

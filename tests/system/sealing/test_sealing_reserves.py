@@ -39,7 +39,7 @@ def test_a_change_of_the_settings_keeps_its_space(make_cluster: MakeCluster, cha
     with c.turnstile("seal") as turnstile:
         c.ashlar("pool", "set", "pool1", *change)
         turnstile.admit(8)
-        wait_shown(c, "the reservation", lambda s: s["reserved_migration_bytes"] > 48 * MIB)
+        assert c.fresh("pool", "show", "pool1")["reserved_migration_bytes"] > 48 * MIB
         fill(c, "pool1")
         assert sealing.shown(c)["reserved_migration_bytes"] > 16 * MIB
     wait_until("the change to end", 30, lambda: not sealing.shown(c)["reserved_migration_bytes"], pause=0.1)
@@ -85,7 +85,7 @@ def test_the_advised_spare_repairs_a_code_that_uses_every_server(make_cluster: M
     assert "POOL_SPARE_LOW" not in sealing.reasons(c)
     data = sealed(c, "v", noise(sealing.shown(c)["usable_bytes"] * 5 // 4 // MIB))
     c.control("kill", "sds1")
-    wait_shown(c, "the missing shards", lambda s: s["degraded_chunks"])
+    assert c.fresh("pool", "show", "pool1")["degraded_chunks"]
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)
     wait_shown(c, "the repair", lambda s: not s["degraded_chunks"] and s["shard_bytes"] >= 2 * len(data), seconds=10)
     c.control("start", "sds1")

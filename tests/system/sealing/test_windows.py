@@ -41,7 +41,7 @@ def test_work_waits_for_its_window(make_cluster: MakeCluster) -> None:
     tokyo = window(-1, 1, "Asia/Tokyo")
     api.patch(pool, scrub_window=tokyo, seal_window=tokyo, scrub_interval_seconds=1)
     sealing.create(c, "cold", sealing.mixed(4))
-    c.wait_fresh_reports()
+    c.roll_call()
     before = rounds(c)
     sealing.sealed(c, "ordered", sealing.mixed(2))
     shown = sealing.wait_shown(c, "the backlog", lambda s: s["due_chunks"] == 4)

@@ -165,4 +165,4 @@ def test_copy_of_a_mapped_volume_into_another_pool(sites, tmp_path):
     main.ashlar("volume", "delete", "live")
     assert main.ashlar("volume", "show", "twin")["pool"] == "pool2"
     assert contents(main, "twin") == b"\5" * 40 * MIB + bytes(24 * MIB)
-    wait_until("the usage report", 60, lambda: main.allocated("twin") == 40 * MIB)
+    assert main.allocated("twin") == 40 * MIB

@@ -135,7 +135,7 @@ def test_a_scrub_repairs_a_cell_on_a_device_that_has_grown(make_cluster):
     c.control("start", "sds1")
     c.wait_in_sync()
     sealing.scrub(c)
-    c.wait_fresh_reports()
+    c.roll_call()
     assert total(c, "checksum_errors") == 1
     with sealing.without(c, "sds2"):
         volume.check()
@@ -159,8 +159,8 @@ def test_a_full_pool_overwrites_cells_and_keeps_its_spare_through_a_merge(make_c
                 volume.write(disk, chunk + first * BLOCK, 35)
     fill(c)
     wait_until("the pool to be reported as full", 30, lambda: "POOL_FULL" in sealing.reasons(c), pause=0.1)
-    wait_until("both replicas to report the last write", 30,
-               lambda: len({device["used_bytes"] for device in c.ashlar("device", "list")["devices"]}) == 1)
+    c.roll_call()
+    assert len({device["used_bytes"] for device in c.ashlar("device", "list")["devices"]}) == 1
     used = sealing.raw_bytes(c)
     with attached(c, "v") as disk:
         for chunk in range(0, CHUNKS * MIB, MIB):

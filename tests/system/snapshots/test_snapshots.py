@@ -182,7 +182,8 @@ def test_scattered_writes_under_a_snapshot_take_their_own_size(c: DevCluster) ->
         c.ashlar("snapshot", "create", "s", "--volume", "v")
         for at in range(4096, 32 * MIB, MIB // 8):
             disk.pwrite(b"b" * 4096, at)
-    wait_until("the cells", 30, lambda: 33 * MIB <= c.ashlar("pool", "show", "pool1")["used_bytes"] <= 36 * MIB)
+    c.roll_call()
+    assert 33 * MIB <= c.ashlar("pool", "show", "pool1")["used_bytes"] <= 36 * MIB
     expected = (b"a" * 4096 + b"b" * 4096).ljust(MIB // 8, b"a") * 256
     assert_contents(c, {"v": expected, "s": b"a" * 32 * MIB})
     c.ashlar("snapshot", "delete", "s")

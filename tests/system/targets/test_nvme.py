@@ -106,7 +106,7 @@ def test_data_commands(subsystem):
         assert path.read(0, 512) == b"1" * 512
 
         path.deallocate((0, 16 * MIB))
-        wait_until("the space to be freed", 20, lambda: subsystem.cluster.allocated(subsystem.name) == 0)
+        assert subsystem.cluster.allocated(subsystem.name) == 0
 
 
 def test_every_node_presents_the_same_subsystem_to_named_hosts_only(subsystem):

@@ -83,7 +83,7 @@ def test_a_copy_in_a_host_group_keeps_holes_and_obeys_reservations(cluster: DevC
         assert host.read(5 * MIB // 512, len(data) // 512) == data and host.read(0, 4096) == bytes(2 * MIB)
         assert [host.lba_status(chunk * MIB // 512) for chunk in range(8)] == [1, 1, 1, 1, 1, 0, 0, 1]
         assert host.query(struct.pack(">BBB7xIxx", 0x84, 0, 1, 12), 12)[4:] == struct.pack(">BHxI", 1, 1, 16 * MIB)
-        wait_until("the freed space", 20, lambda: cluster.allocated("esx-b") == cluster.allocated("esx-a") > 0)
+        assert cluster.allocated("esx-b") == cluster.allocated("esx-a") > 0
         assert extended_copy(host, (source, 0, to, 0, 512), (source, 0, to, 16 * MIB, 512)) == offload.OUT_OF_RANGE
 
         for lun in (0, 1):
@@ -180,8 +180,7 @@ def test_nvme_copy(cluster: DevCluster) -> None:
         assert (status_of(host, 0, (0, MIB), source=3), status_of(host, 0, (512, MIB), source=2)) == (0x0b, 0x187)
         nvme_copy(host, 0, (0, 16 * MIB), source=1)
         assert host.read(0, MIB) == data
-        wait_until("the allocation", 20,
-                   lambda: cluster.allocated("linux-b") == cluster.allocated("linux-a") == 2 * MIB)
+        assert cluster.allocated("linux-b") == cluster.allocated("linux-a") == 2 * MIB
         other.register(1)
         other.acquire(1, nvme.EXCLUSIVE_ACCESS)
         assert status_of(host, MIB, (0, MIB), source=1) == nvme.CONFLICT and host.read(MIB, 512) == bytes(512)

@@ -27,7 +27,8 @@ def test_a_new_server_gets_its_share(make_cluster, tmp_path):
     c.volume("grow", "256MiB")
     subprocess.run([f"{BIN}/ashlar-load", "--volume", "grow", "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1"],
                    env=c.env, check=True, capture_output=True, timeout=120)
-    wait_until("both copies of all data to be counted", 20, lambda: sum(used(c).values()) == 512 * MIB)
+    c.roll_call()
+    assert sum(used(c).values()) == 512 * MIB
     load = Load(c, "grow", 1, bs="16k", qd="4")
     turnstile = c.turnstile("rebalance")
     c.ashlar("device", "add", "--sds", "sds5", "--pool", "pool1", "--path", device["path"], "--force")

@@ -45,16 +45,12 @@ def allocate(c, volume, chunks):
     return written
 
 
-def wait_reported(c, volume, size):
-    wait_until("the usage to be reported", 20, lambda: c.allocated(volume) == size)
-
-
 def fill_to(c, percent):
     """Creates thin volume `filler`, writes so much of the usable capacity, and returns the number of chunks."""
     chunks = pool(c)["usable_bytes"] * percent // 100 // MIB
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
     assert allocate(c, "filler", range(chunks)) == chunks
-    wait_reported(c, "filler", chunks * MIB)
+    assert c.allocated("filler") == chunks * MIB
     return chunks
 
 
@@ -147,7 +143,7 @@ def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):
     chunks = pool(c)["free_bytes"] // MIB
     c.ashlar("volume", "create", "thick", "--size", chunks * MIB, "--thick")
     assert allocate(c, "thick", range(chunks // 2)) == chunks // 2
-    wait_reported(c, "thick", chunks // 2 * MIB)
+    assert c.allocated("thick") == chunks // 2 * MIB
     assert_metric(c, "reserved_thick_bytes", chunks // 2 * MIB)
     lose(c, "sds3")
     assert "thick volumes have reserved" in reason(c, "REBUILD_BLOCKED")
@@ -194,7 +190,7 @@ def test_thin_writes_leave_room_for_a_third_replica(make_cluster):
     c = make_cluster(*SMALL, "--sds", "4", "--pgs", "64")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     write(c, "v", (0, b"v" * (160 * MIB)))
-    wait_reported(c, "v", 160 * MIB)
+    assert c.allocated("v") == 160 * MIB
     c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "unlimited")
     with c.turnstile("rebalance") as turnstile:
         c.ashlar("pool", "set", "pool1", "--replicas", "3")
@@ -210,7 +206,7 @@ def test_a_thick_migration_can_be_cancelled_after_its_source_was_filled(make_clu
     data = b"v" * (160 * MIB)
     c.ashlar("volume", "create", "v", "--size", len(data), "--thick")
     write(c, "v", (0, data))
-    wait_reported(c, "v", len(data))
+    assert c.allocated("v") == len(data)
     add_pool(c, "--pgs", "32", device_mib=256)
     start_and_pause(c, "v", "pool2", 50)
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
@@ -233,9 +229,10 @@ def test_a_migration_frees_its_source_and_its_cancellation_waits_for_space(make_
         turnstile.admit_until("half of the data to leave the source", lambda: pool(c)["free_bytes"] > 45 * MIB, 8)
         c.ashlar("volume", "migrate", "v", "--pause")
     assert_metric(c, "reserved_migration_bytes", MIB, "pool2")
-    wait_until("the source to be relieved", 20, lambda: pool(c)["free_bytes"] > 45 * MIB)
+    c.roll_call()
+    assert pool(c)["free_bytes"] > 45 * MIB
     assert allocate(c, "filler", range(200, 220)) == 20
-    wait_until("the usage to be reported", 20, lambda: c.allocated("filler") > 125 * MIB)
+    assert c.allocated("filler") > 125 * MIB
 
     result = c.run("volume", "migrate", "v", "--cancel")
     assert not result.returncode and "the cancellation lacks" in result.stdout + result.stderr
@@ -260,9 +257,10 @@ def test_a_migrating_thin_volume_stops_growing_once_its_target_is_full(make_clus
     c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "16")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     write(c, "v", (0, b"v" * (64 * MIB)))
-    wait_reported(c, "v", 64 * MIB)
+    assert c.allocated("v") == 64 * MIB
     add_pool(c, "--pgs", "16", "--spare", "34%", device_mib=256)
-    wait_until("pool2", 20, lambda: (pool(c, "pool2")["free_bytes"] or 0) > 220 * MIB)
+    c.roll_call()
+    assert (pool(c, "pool2")["free_bytes"] or 0) > 220 * MIB
     c.ashlar("volume", "create", "thick", "--size", "128MiB", "--thick", "--pool", "pool2")
     room = pool(c, "pool2")["free_bytes"] // MIB - 64
     start_and_pause(c, "v", "pool2", 5)
@@ -282,7 +280,7 @@ def test_a_stalled_cancellation_advises_to_go_on(make_cluster):
     data = b"v" * (144 * MIB)
     c.ashlar("volume", "create", "v", "--size", len(data))
     write(c, "v", (0, data))
-    wait_reported(c, "v", len(data))
+    assert c.allocated("v") == len(data)
     fill_to(c, 42)
     add_pool(c, "--pgs", "64", device_mib=256)
     start_and_pause(c, "v", "pool2", 50)
@@ -321,7 +319,8 @@ def test_a_replication_target_stops_at_95_percent(make_cluster):
     write(main, "a", (0, b"a" * (64 * MIB)))
     main.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "a", "--rpo", "1h")
     wait_group(main, error="pool is full")
-    wait_until("the usage to be reported", 20, lambda: pool(dr)["used_bytes"] > pool(dr)["usable_bytes"] * 0.9)
+    dr.roll_call()
+    assert pool(dr)["used_bytes"] > pool(dr)["usable_bytes"] * 0.9
     assert pool(dr)["used_bytes"] < pool(dr)["usable_bytes"] * 0.965
 
 

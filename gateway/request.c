@@ -53,10 +53,10 @@ static enum gw_code code_of(const struct ash_error *err)
 bool gw_fail_mdm(struct gw_request *r, const struct ash_error *err)
 {
 	enum gw_code code = code_of(err);
-	const char *denial = gw_after(err->message, "permission denied: ");
 
-	if (err->code == ASH_E_DENIED && denial)
-		gw_fail(r, 403, GW_E_DENIED, "Permission denied: %s", denial);
+	if (err->code == ASH_E_DENIED && err->cause == ASH_CAUSE_FORBIDDEN)
+		gw_fail(r, 403, GW_E_DENIED, "Permission denied: %s",
+			gw_after(err->message, "permission denied: ") ?: err->message);
 	else
 		gw_fail(r, code == GW_E_COMMUNICATION ? 503 : 500, code, "%s", err->message);
 	r->refusal = err->code;

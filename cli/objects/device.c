@@ -37,7 +37,8 @@ CLI_SETTINGS(add_settings, ash_device_table, ASH_FOR_CREATE, "device_add", add_o
 /* A note says that the SDS is not up: people should know what takes so long. */
 static struct ash_error wait_for(const struct cli_args *a, const Pb__AdminReply *added)
 {
-	if (strstr(added->note, "is not up") && isatty(STDERR_FILENO))
+	if (ash_cause_of(ASH_MESSAGE_NOTE, added->cause, added->note) == ASH_CAUSE_SDS_NOT_UP &&
+	    isatty(STDERR_FILENO))
 		fprintf(stderr, "ashlar: %s; waiting up to %u s\n", added->note,
 			cli_left_ms(a) / 1000 + 1);
 	return cli_device_wait(a, added->id);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar server enable */
 #include "cli/server/local.h"
+#include "common/map/older_messages.h"
 
 #define ROLE ASH_AGENT_ROLE
 
@@ -20,15 +21,6 @@ const struct cli_opt cli_server_enable_opts[] = {
 	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait until the daemons run"},
 	{0},
 };
-
-static bool has_failed(const Pb__AgentStatus *s, Pb__AgentRole role)
-{
-	char start[64];
-
-	snprintf(start, sizeof(start),
-		 ASH_AGENT_SETUP_FAILED "ashlar-%s:", ash_agent_role_name(role));
-	return !strncmp(s->problem, start, strlen(start));
-}
 
 struct ash_error cli_role_progress(const Pb__AgentStatus *s, Pb__HostRole host_role)
 {
@@ -50,7 +42,7 @@ struct ash_error cli_role_progress(const Pb__AgentStatus *s, Pb__HostRole host_r
 				ASH_E_STATE,
 				"ashlar-%s of \"%s\" was set up before, but is disabled; see `ashlar server enable --help`",
 				ash_agent_role_name(role), s->agent->name);
-		if (has_failed(s, role))
+		if (ash_setup_has_failed(s, role))
 			return ash_error_make(ASH_E_STATE, "%.400s; the cluster keeps trying",
 					      s->problem);
 		if (d->pending)

@@ -49,7 +49,7 @@ static struct ash_error check_member(const struct cli_args *a, Pb__AgentRole rol
 	req.who_am_i = &body;
 	ash_pb_free(cli_call(&opts, &req, false, cli_step(a, ASK_S).timeout_ms, &err));
 	ash_credentials_free(c);
-	if (err.code == ASH_E_DENIED && strstr(err.message, "revoked"))
+	if (err.code == ASH_E_DENIED && err.cause == ASH_CAUSE_REVOKED)
 		err.code = ASH_E_NOT_FOUND;
 	return err;
 }
@@ -117,8 +117,7 @@ static struct ash_error check_listed(const Pb__Map *map, Pb__AgentRole role, str
 static bool has_left_with_mdm(Pb__AgentRole role, const struct ash_error *doubt)
 {
 	return identity_has(ASH_AGENT_ROLE(MDM), "\nremoved = yes") &&
-	       (role == ASH_AGENT_ROLE(MDM) ||
-		strstr(doubt->message, "certificate is not trusted"));
+	       (role == ASH_AGENT_ROLE(MDM) || doubt->cause == ASH_CAUSE_UNTRUSTED_MDM);
 }
 
 static struct ash_error check_cluster(const Pb__Map *map, const char *daemon, bool abandon)

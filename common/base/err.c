@@ -18,6 +18,7 @@ struct ash_error ash_error_make(int code, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(err.message, sizeof(err.message), fmt, ap);
 	va_end(ap);
+	ash_reword(err.message);
 	return err;
 }
 
@@ -29,6 +30,7 @@ struct ash_error ash_error_for(const char *field, int code, const char *fmt, ...
 	va_start(ap, fmt);
 	vsnprintf(err.message, sizeof(err.message), fmt, ap);
 	va_end(ap);
+	ash_reword(err.message);
 	return ash_error_in(field, err);
 }
 
@@ -36,6 +38,13 @@ struct ash_error ash_error_in(const char *field, struct ash_error err)
 {
 	if (ash_failed(&err))
 		snprintf(err.field, sizeof(err.field), "%s", field);
+	return err;
+}
+
+struct ash_error ash_error_because(enum ash_cause cause, struct ash_error err)
+{
+	if (ash_failed(&err))
+		err.cause = cause;
 	return err;
 }
 

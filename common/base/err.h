@@ -9,6 +9,8 @@
 
 #include <stdbool.h>
 
+#include "common/base/cause.h"
+
 /* Codes on the control protocol (pb.Error.code) and exit codes of the CLI (ash_code_exit). Stable.
  */
 enum ash_code {
@@ -38,6 +40,7 @@ struct ash_error {
 	int code; /* enum ash_code */
 	char message[ASH_ERROR_TEXT];
 	char field[ASH_ERROR_FIELD]; /* the refused input, as in pb.Error; may be empty */
+	enum ash_cause cause;	     /* 0: none that a program acts on */
 };
 
 struct ash_error ash_error_ok(void);
@@ -49,6 +52,8 @@ struct ash_error ash_error_for(const char *field, int code, const char *fmt, ...
 #define ash_error_invalid(field, ...) ash_error_for(field, ASH_E_INVALID, __VA_ARGS__)
 /* Returns @err. If that is a failure, its field becomes @field. */
 struct ash_error ash_error_in(const char *field, struct ash_error err);
+/* Returns @err. If that is a failure, its cause becomes @cause. */
+struct ash_error ash_error_because(enum ash_cause cause, struct ash_error err);
 /* Puts a prefix before the message ("sds \"sds1\": "). */
 void ash_error_wrap(struct ash_error *err, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));

@@ -166,6 +166,8 @@ Pb__Alerts *ash_alerts_new(const Pb__QueryReply *status, const Pb__Map *map,
 		reasons[i].detail =
 			i < status->n_reason_details ? status->reason_details[i] : &unknown;
 		reasons[i].message = status->reasons[i];
+		reasons[i].cause = ash_cause_of(ASH_MESSAGE_REASON, reasons[i].detail->cause,
+						status->reasons[i]);
 		health_locate(&h, i, &reasons[i]);
 	}
 	health_find_dead_servers(&h, reasons);

@@ -10,7 +10,6 @@
 #include "common/base/real_name.h"
 #include "common/health/health_int.h"
 #include "common/map/media.h"
-#include "common/map/remedies.h"
 #include "common/map/replication/replication.h"
 
 #define SERVER_FAULTS "SDS_DOWN|SDS_PARTITIONED|SDS_MAINTENANCE"
@@ -241,7 +240,7 @@ static bool has(const struct incident *in, const char *code)
 /* The next step for @r if the usual one for its code does not apply; otherwise NULL. */
 static const char *specific_step(const struct health_reason *r)
 {
-	if (health_is(r, SERVER_FAULTS) && strstr(r->message, ASH_IF_REINSTALLED))
+	if (health_is(r, SERVER_FAULTS) && r->cause == ASH_CAUSE_REINSTALLED)
 		return "Readmit the reinstalled server with the command in its SDS's reason.";
 	if (health_is(r, "DEVICE_FAILED") && r->device && ash_device_is_damaged(r->device))
 		return r->device->rollback_accepted
@@ -250,15 +249,14 @@ static const char *specific_step(const struct health_reason *r)
 	if (health_is(r, "DEVICE_FAILED") && r->device && ash_device_lacks_former_cache(r->device))
 		return "Give the device its former cache SSD, or remove the device and add its "
 		       "disk again.";
-	if (health_is(r, "DEVICE_FAILED") &&
-	    (strstr(r->message, ASH_RUN_WIPEFS) || strstr(r->message, ASH_ATTACH_OWN_DISK)))
+	if (health_is(r, "DEVICE_FAILED") && r->cause == ASH_CAUSE_DISK_IN_DOUBT)
 		return "Check which disk is at the device's path, and follow its reason.";
 	if (!health_is(r, "DEVICE_ROLLED_BACK"))
 		return NULL;
-	if (!strstr(r->message, ASH_SEE_ACCEPT_ROLLBACK))
-		return "Put the original disk back, or remove the device and add its disk again.";
-	if (!strstr(r->message, ASH_START_ORIGINAL))
+	if (r->cause == ASH_CAUSE_REVERTED_WITH_MDM)
 		return "See `ashlar device accept-rollback --help`.";
+	if (r->cause != ASH_CAUSE_OLDER_IMAGE)
+		return "Put the original disk back, or remove the device and add its disk again.";
 	return NULL;
 }
 
@@ -356,8 +354,9 @@ static void advise_cache(const struct incident *in, const struct health_reason *
 
 		if (!ash_device_lacks_cache(d) || d->cache->id != cache->id)
 			continue;
-		lost |= !ash_cache_is_damaged(d->failure);
-		damaged |= ash_cache_is_damaged(d->failure) && d->cache->abandon != d->incarnation;
+		lost |= ash_device_cause(d) != ASH_CAUSE_CACHE_DAMAGED;
+		damaged |= ash_device_cause(d) == ASH_CAUSE_CACHE_DAMAGED &&
+			   d->cache->abandon != d->incarnation;
 		needed |= ash_device_is_needed(in->h->states, d->id);
 	}
 	if (lost)
@@ -379,7 +378,7 @@ static bool lacks_space(const struct incident *in, uint64_t pool)
 		const struct health_reason *r = in->g->reason[i];
 
 		if (r->id == pool && health_is(r, "REBUILD_DELAYED") &&
-		    strstr(r->message, ASH_TO_REBUILD_ALL))
+		    r->cause == ASH_CAUSE_LACKS_SPACE)
 			return true;
 	}
 	return false;
@@ -424,7 +423,8 @@ static char *next_step(const struct incident *in)
 		{"DEVICE_EVICTED",
 		 "Replace the evicted device, or fix its cable or controller and readmit it."},
 		{"DEVICE_ROLLED_BACK",
-		 "Put the original disk back, or " ASH_SEE_ACCEPT_ROLLBACK "."},
+		 "Put the original disk back, or see `ashlar device accept-rollback --help`"
+		 "."},
 		{"SDS_SIDELINED", "Check the slow SDS's CPU load and network. It is tried again "
 				  "automatically; readmit one of its devices to return it now."},
 		{"DEVICE_SIDELINED",

@@ -2,6 +2,7 @@
 #ifndef ASHLAR_COMMON_HEALTH_HEALTH_INT_H
 #define ASHLAR_COMMON_HEALTH_HEALTH_INT_H
 
+#include "common/base/cause.h"
 #include "common/base/htab.h"
 #include "common/health/alerts.h"
 
@@ -11,6 +12,7 @@
 struct health_reason {
 	const Pb__ReasonDetail *detail;
 	const char *message;
+	enum ash_cause cause;
 	uint64_t id;
 	const Pb__Sds *sds; /* also of @device */
 	const Pb__Device *device;

@@ -6,6 +6,7 @@
 
 #include "common/base/hash.h"
 #include "common/health/health_int.h"
+#include "common/map/older_messages.h"
 #include "common/map/replication/replication.h"
 
 const char *health_name_in(const char *object, const char *kind)
@@ -27,17 +28,6 @@ static int64_t counted_pgs(const Pb__PoolStatus *pool, const char *code)
 	return strcmp(code, "PG_MAINTENANCE") ? -1 : (int64_t)pool->maintenance_pgs;
 }
 
-/* Most reasons are the pool's name, a colon, and one of its warnings. */
-static bool has_warning(const Pb__PoolStatus *pool, const char *message)
-{
-	const char *text = strstr(message, "\": ");
-
-	for (size_t i = 0; text && i < pool->n_warnings; i++)
-		if (!strcmp(pool->warnings[i], text + strlen("\": ")))
-			return true;
-	return false;
-}
-
 enum evidence { BY_COUNT, BY_WARNING, BY_NAME };
 
 static bool may_have(const Pb__QueryReply *status, size_t index, enum evidence by,
@@ -47,7 +37,7 @@ static bool may_have(const Pb__QueryReply *status, size_t index, enum evidence b
 
 	return !strcmp(pool->name, d->object + strlen("pool:")) &&
 	       (by == BY_COUNT	   ? counted_pgs(pool, d->code) > 0
-		: by == BY_WARNING ? has_warning(pool, status->reasons[index])
+		: by == BY_WARNING ? ash_reason_is_about(status, index, pool)
 				   : true);
 }
 
@@ -78,6 +68,9 @@ uint64_t health_pool_of(const Pb__QueryReply *status, size_t index)
 
 	if (!health_name_in(status->reason_details[index]->object, "pool"))
 		return 0;
+	for (size_t i = 0; i < status->n_pools; i++)
+		if (status->pools[i]->pool == status->reason_details[index]->pool)
+			return status->pools[i]->pool;
 	for (enum evidence by = BY_COUNT; by <= BY_NAME && !id; by++)
 		id = pool_by(status, index, by);
 	return id;

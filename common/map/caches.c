@@ -93,7 +93,7 @@ double ash_cache_hit_percent(const Pb__CacheStats *stats)
 /* The share keeps its error until the reopened device has reported. */
 static bool is_being_salvaged(const Pb__Device *dev)
 {
-	return ash_cache_is_damaged(dev->cache->error) &&
+	return ash_cache_is_damaged(dev->cache) &&
 	       (dev->cache->abandon == dev->incarnation || is_up(dev));
 }
 

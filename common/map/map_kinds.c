@@ -200,7 +200,7 @@ static void fill_cache(struct ash_map_cache *o, const Pb__DeviceCache *pb)
 	o->share = pb->share;
 	o->shares = pb->shares;
 	o->mode = (uint8_t)pb->mode;
-	o->damaged = ash_cache_is_damaged(pb->error);
+	o->damaged = ash_cache_is_damaged(pb);
 	o->format = pb->format;
 	o->force = pb->force;
 	take_text(o->path, sizeof(o->path), pb->path);

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "common/base/cause.h"
 #include "common/base/gate.h"
 #include "proto/mgmt/objects.pb-c.h"
 
@@ -29,6 +30,12 @@ static inline unsigned ash_pool_media(const Pb__Pool *pool, Pb__Device *const *d
 	return mask;
 }
 
+/* Of its last failure. */
+static inline enum ash_cause ash_device_cause(const Pb__Device *dev)
+{
+	return ash_cause_of(ASH_MESSAGE_FAILURE, dev->cause, dev->failure);
+}
+
 /* Whether the device has failed for want of its write-back cache, and not for its disk. */
 static inline bool ash_device_lacks_cache(const Pb__Device *dev)
 {
@@ -41,8 +48,8 @@ static inline bool ash_device_lacks_cache(const Pb__Device *dev)
 static inline bool ash_device_lacks_former_cache(const Pb__Device *dev)
 {
 	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED && !ash_device_lacks_cache(dev) &&
-	       (strstr(dev->failure, "its write-back cache is unusable") ||
-		strstr(dev->failure, "its write-back cache failed"));
+	       (ash_device_cause(dev) == ASH_CAUSE_CACHE_LOST ||
+		ash_device_cause(dev) == ASH_CAUSE_CACHE_DAMAGED);
 }
 
 /* How an SDS reports a disk that it opens only after `ashlar device accept-rollback`. */
@@ -51,22 +58,23 @@ static inline bool ash_device_lacks_former_cache(const Pb__Device *dev)
 static inline bool ash_device_is_damaged(const Pb__Device *dev)
 {
 	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED &&
-	       strstr(dev->failure, ASH_METADATA_DAMAGED);
+	       ash_device_cause(dev) == ASH_CAUSE_METADATA_DAMAGED;
 }
 
 /* Whether a report of that damage replaces the reason for which the device failed first. */
-static inline bool ash_damage_replaces_failure(uint64_t features, const char *reason)
+static inline bool ash_damage_replaces_failure(uint64_t features, enum ash_cause cause)
 {
 	return (features & ASH_GATE_DEVICE_DETAILS) && (features & ASH_GATE_LABEL_WITNESSES) &&
-	       strstr(reason, ASH_METADATA_DAMAGED);
+	       cause == ASH_CAUSE_METADATA_DAMAGED;
 }
 
 /* How an SDS reports a write-back cache that keeps its device closed until it is abandoned. */
 #define ASH_CACHE_DAMAGED "its table or the metadata in it is damaged"
 
-static inline bool ash_cache_is_damaged(const char *error)
+static inline bool ash_cache_is_damaged(const Pb__DeviceCache *share)
 {
-	return error && strstr(error, ASH_CACHE_DAMAGED);
+	return ash_cause_of(ASH_MESSAGE_FAILURE, share->cause, share->error) ==
+	       ASH_CAUSE_CACHE_DAMAGED;
 }
 
 /* Of a Pb__Media or such a mask. */

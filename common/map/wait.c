@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/plural.h"
+#include "common/map/older_messages.h"
 
 #define SETTLE_MIN_MS 2000
 
@@ -77,6 +78,7 @@ static void check_redundancy(struct ash_wait *w, const Pb__QueryReply *status)
 
 	for (size_t i = 0; i < status->n_pools; i++) {
 		const Pb__PoolStatus *pool = status->pools[i];
+		const char *unplaced = ash_unplaced_warning(status, pool);
 
 		if (any_device && pool->capacity && !pool->capacity->raw)
 			continue; /* an unused pool must not block work on the others */
@@ -89,11 +91,8 @@ static void check_redundancy(struct ash_wait *w, const Pb__QueryReply *status)
 		if (pool->pending_pgs)
 			ash_wait_pending(w, "storage pool \"%s\": %u PG%s awaiting the new layout",
 					 pool->name, ASH_PLURAL(pool->pending_pgs));
-		/* By text: during an upgrade the leader may send no reason codes. */
-		for (size_t k = 0; k < pool->n_warnings; k++)
-			if (strstr(pool->warnings[k], "not placed"))
-				ash_wait_pending(w, "storage pool \"%s\": %s", pool->name,
-						 pool->warnings[k]);
+		if (unplaced)
+			ash_wait_pending(w, "storage pool \"%s\": %s", pool->name, unplaced);
 	}
 	ash_wait_shards(w, status->sealing);
 	if (status->failed_pgs)

@@ -103,6 +103,7 @@ bool mgmt_auth_verify(struct mgmt_addr *a)
 		       : ash_tls_verify_pinned(tls, auth->ca_fingerprint, &peer);
 	if (!rv && peer.kind == ASH_ID_MDM)
 		return true;
+	a->denial = rv && auth->own ? ASH_CAUSE_UNTRUSTED_MDM : ASH_CAUSE_OTHER;
 	ash_ctl_stream_end(
 		&a->stream, -EKEYREJECTED,
 		!rv ? "its certificate is not an MDM's"
@@ -145,8 +146,10 @@ struct ash_error ash_mgmt_refusal(const struct ash_mgmt *m)
 {
 	const struct mgmt_addr *refuser = mgmt_auth_refuser(m);
 
-	return refuser ? ash_error_make(ASH_E_DENIED, "%s: %s", refuser->text, refuser->said)
-		       : ash_error_ok();
+	if (!refuser)
+		return ash_error_ok();
+	return ash_error_because(refuser->denial, ash_error_make(ASH_E_DENIED, "%s: %s",
+								 refuser->text, refuser->said));
 }
 
 void mgmt_auth_explain(const struct ash_mgmt *m, struct ash_error *err)

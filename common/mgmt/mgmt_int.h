@@ -12,6 +12,7 @@
 #include "common/io/control/ctl_stream.h"
 #include "common/mgmt/mgmt.h"
 #include "proto/mgmt/session.pb-c.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define MGMT_PORT 6611
 #define MGMT_ADDRS_MAX 64
@@ -37,7 +38,8 @@ struct mgmt_addr {
 	unsigned attempts;
 	bool hard, alone;
 	bool given;
-	bool denied;	 /* the last attempt failed authentication */
+	bool denied;	       /* the last attempt failed authentication */
+	enum ash_cause denial; /* why, if @denied */
 	bool leaderless; /* the last attempt found no MDM process, or one that knows no leader */
 	uint64_t member;
 	char text[80];
@@ -157,5 +159,10 @@ void mgmt_session_frame(struct ash_mgmt *m, int type, const uint8_t *body, size_
 void mgmt_session_lost(struct ash_mgmt *m, const char *why);
 /* Replaces the session, so that the next one presents the current credentials. */
 void mgmt_session_reconnect(struct ash_mgmt *m);
+
+static inline enum ash_cause mgmt_cause_of(const Pb__Error *error)
+{
+	return ash_cause_of(ASH_MESSAGE_ERROR, error->cause, error->message);
+}
 
 #endif

@@ -166,6 +166,7 @@ static void on_hello(struct mgmt_addr *a, const Pb__Reply *reply)
 		a->m->trust_epoch = hello->trust_epoch;
 	if (refused && reply->error->code == ASH_E_DENIED &&
 	    (a->stream.tls || (hello && hello->trust_epoch))) {
+		a->denial = mgmt_cause_of(reply->error);
 		ash_ctl_stream_end(&a->stream, -EKEYREJECTED, reply->error->message);
 	} else if (refused && reply->error->code != ASH_E_NOT_LEADER) {
 		refused_by(a, reply->error->message);

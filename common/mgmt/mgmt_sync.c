@@ -139,7 +139,7 @@ static struct ash_error explain(struct sync *s, uint32_t timeout_ms)
 		return ash_error_make(ASH_E_UNREACHABLE, "connection lost before the answer (%s)%s",
 				      said, unknown);
 	if (refuser)
-		return ash_error_make(ASH_E_DENIED, "%s: %s", refuser->text, refuser->said);
+		return ash_mgmt_refusal(s->m);
 	if (s->m->session)
 		return ash_error_make(ASH_E_UNREACHABLE, "%s (%s) did not answer within %u ms%s",
 				      s->m->session->text, s->m->session->said, timeout_ms,
@@ -179,6 +179,7 @@ Pb__Reply *ash_mgmt_call_sync(const struct ash_mgmt_opts *opts, Pb__Request *req
 		*ret_err = explain(&s, timeout_ms);
 	if (s.reply && s.reply->error && s.reply->error->code != ASH_OK) {
 		*ret_err = ash_error_make(s.reply->error->code, "%s", s.reply->error->message);
+		ret_err->cause = mgmt_cause_of(s.reply->error);
 		pb__reply__free_unpacked(s.reply, NULL);
 		s.reply = NULL;
 	}

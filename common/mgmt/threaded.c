@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/pb.h"
+#include "common/mgmt/mgmt_int.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 struct ash_mgmt_thread {
@@ -48,6 +49,7 @@ static void on_reply(void *arg, int result, const Pb__Reply *reply)
 	} else if (reply->error && reply->error->code) {
 		o->err = ash_error_for(reply->error->field, reply->error->code, "%s",
 				       reply->error->message);
+		o->err.cause = mgmt_cause_of(reply->error);
 	} else {
 		o->reply = ash_pb_clone(reply);
 	}

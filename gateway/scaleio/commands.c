@@ -37,6 +37,7 @@ bool api_request(struct api_call *c, const Pb__Request *req)
 	Pb__Reply *reply = gw_call(c->r, req, &err);
 
 	c->refusal = reply ? ASH_OK : err.code;
+	c->cause = reply ? ASH_CAUSE_OTHER : err.cause;
 	/* Volume changes come in bursts, and the status is costly for the MDM. */
 	if (c->type != &api_volume)
 		gw_cache_expire_sample(&c->r->gw->cache);
@@ -53,11 +54,6 @@ bool api_request(struct api_call *c, const Pb__Request *req)
 		read_result(c, reply->admin);
 	ash_pb_free(reply);
 	return true;
-}
-
-bool api_refusal_says(const struct api_call *c, const char *phrase)
-{
-	return strstr(json_string_value(json_object_get(c->r->error, "message")), phrase);
 }
 
 bool api_create(struct api_call *c, Pb__Command__CCase kind, void *body)

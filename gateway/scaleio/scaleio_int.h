@@ -60,6 +60,7 @@ struct api_call {
 	json_t *args;			/* validated parameters */
 	json_t *result;			/* an empty object unless the action replaces it */
 	int refusal;			/* enum ash_code of the last command */
+	enum ash_cause cause;		/* of @refusal */
 	uint64_t created;		/* id that the last command returned */
 };
 
@@ -127,7 +128,6 @@ struct api_call api_item(const struct api_call *c, const char *key, size_t index
 
 /* commands.c */
 bool api_request(struct api_call *c, const Pb__Request *req);
-bool api_refusal_says(const struct api_call *c, const char *phrase);
 bool api_command(struct api_call *c, Pb__Command__CCase kind, void *body);
 /* Also puts the new id into the result. */
 bool api_create(struct api_call *c, Pb__Command__CCase kind, void *body);

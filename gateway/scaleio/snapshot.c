@@ -19,7 +19,7 @@ static bool translate_refusal(struct api_call *c)
 {
 	if (c->refusal == ASH_E_NOT_FOUND)
 		return api_fail_not_found(c->r, &api_volume);
-	if (c->refusal != ASH_E_CAPACITY || !api_refusal_says(c, "snapshot limit"))
+	if (c->refusal != ASH_E_CAPACITY || c->cause != ASH_CAUSE_SNAPSHOT_LIMIT)
 		return false;
 	gw_set_number(c->r->error, "errorCode", GW_E_TOO_MANY_SNAPSHOTS);
 	gw_set(c->r->error, "details",

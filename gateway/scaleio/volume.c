@@ -56,7 +56,7 @@ static bool create(struct api_call *c)
 
 bool api_volume_refusal(struct api_call *c)
 {
-	if (c->refusal == ASH_E_IN_USE && api_refusal_says(c, "is mapped"))
+	if (c->refusal == ASH_E_IN_USE && c->cause == ASH_CAUSE_VOLUME_MAPPED)
 		return gw_fail(c->r, 500, GW_E_VOLUME_MAPPED, "Volume is mapped");
 	return c->refusal == ASH_E_NOT_FOUND && api_fail_not_found(c->r, &api_volume);
 }

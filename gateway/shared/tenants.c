@@ -105,8 +105,9 @@ struct gw_view *gw_tenant_view(const struct gw_request *r, struct gw_view *all,
 	if (tenant)
 		view = view_for(tenant_of(r), all, tenant->pb);
 	else
-		*ret_err =
-			ash_error_make(ASH_E_DENIED, "permission denied: the tenant was deleted");
+		*ret_err = ash_error_because(
+			ASH_CAUSE_FORBIDDEN,
+			ash_error_make(ASH_E_DENIED, "permission denied: the tenant was deleted"));
 	gw_view_unref(all);
 	return view;
 }

@@ -101,10 +101,12 @@ static struct ash_error check_enrolled(const struct mdm_shell *sh, const struct 
 		    ? shell_admit_member((void *)sh, peer, 0)
 		    : c && !c->revoked && c->kind == peer->kind && !is_removed(sh->st, c))
 		return ash_error_ok();
-	return ash_error_make(ASH_E_DENIED,
-			      "the credentials of %s \"%s\" are %s; enrol again with a token from"
-			      " `ashlar token create --kind %s --name %s`",
-			      kind, peer->name, c ? "revoked" : "unknown", kind, peer->name);
+	return ash_error_because(
+		c ? ASH_CAUSE_REVOKED : ASH_CAUSE_OTHER,
+		ash_error_make(ASH_E_DENIED,
+			       "the credentials of %s \"%s\" are %s; enrol again with a token from"
+			       " `ashlar token create --kind %s --name %s`",
+			       kind, peer->name, c ? "revoked" : "unknown", kind, peer->name));
 }
 
 static bool is_on_this_host(const struct shell_peer *p)

@@ -158,6 +158,7 @@ Pb__LinkReply *sdr_link_reply(struct sdr_link *link, struct ash_error *ret_err)
 		return reply;
 	*ret_err = ash_error_make(reply->code == ASH_E_UNREACHABLE ? ASH_E_STATE : reply->code,
 				  "the peer reports: %.400s", reply->message);
+	ret_err->cause = ash_cause_of(ASH_MESSAGE_ERROR, reply->cause, reply->message);
 	sdr_make_printable(ret_err->message);
 	ash_pb_free(reply);
 	return NULL;
@@ -169,6 +170,7 @@ void sdr_link_refuse(struct sdr_link *link, const struct ash_error *err)
 	ssize_t got = 1;
 
 	reply.code = err->code;
+	reply.cause = ash_cause_stated(err->cause);
 	reply.message = (char *)err->message;
 	sdr_link_set_timeout(link, REFUSE_MS);
 	if (sdr_link_send(link, &reply).code)

@@ -343,6 +343,7 @@ static Pb__PeerView *make_view(struct sdr_daemon *d, uint64_t peer)
 		Pb__GroupView own = sdr_group_view(g, err.message);
 
 		err.message[ERROR_MAX] = '\0';
+		own.cause = ash_cause_stated(err.cause);
 		for (size_t k = 0; k < d->info->n_unavailable_groups; k++)
 			own.unavailable |= d->info->unavailable_groups[k] == g->id;
 		if (g->peer == peer)

@@ -355,7 +355,8 @@ static struct ash_error receive_volumes(struct receiver *r)
 		r->passed_bytes += t->volumes[i]->size;
 	}
 	if (err.code == ASH_E_CAPACITY)
-		return ash_error_make(err.code, ASH_TARGET_FULL_TEXT);
+		return ash_error_because(ASH_CAUSE_TARGET_FULL,
+					 ash_error_make(err.code, ASH_TARGET_FULL_TEXT));
 	return ash_failed(&err) ? err : commit(r);
 }
 

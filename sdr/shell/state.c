@@ -177,6 +177,7 @@ static void report_groups(struct sdr_daemon *d, Pb__SdrReport *report)
 
 		r.group = g->id;
 		r.error = err.message;
+		r.cause = ash_cause_stated(err.cause);
 		r.refused_version = record ? record->refused_version : 0;
 		r.queued = record && record->queued;
 		if (record)

@@ -203,7 +203,7 @@ static int not_found(struct opening *o)
 		return refuse(o, -errno, strerror(errno));
 	damaged = has_lost_label(o, fd);
 	close(fd);
-	return refuse(o, -ENODATA,
+	return refuse(o, damaged ? -EUCLEAN : -ENODATA,
 		      damaged ? "its label is overwritten, so " ASH_CACHE_DAMAGED
 			      : "it does not have this cache's label");
 }

@@ -35,14 +35,17 @@ static uint64_t size_of(int fd)
 
 /* ------------------------------------------------------------ traces */
 
-static bool is_whole_disk(int fd)
+static bool has_nested_table(int fd)
 {
 	blkid_probe probe = blkid_new_probe();
-	bool whole = probe && !blkid_probe_set_device(probe, fd, 0, 0) &&
-		     blkid_probe_is_wholedisk(probe);
+	bool nested = probe && !blkid_probe_set_device(probe, fd, 0, 0) &&
+		      !blkid_probe_is_wholedisk(probe) &&
+		      !blkid_probe_enable_superblocks(probe, 0) &&
+		      !blkid_probe_enable_partitions(probe, 1) && !blkid_do_safeprobe(probe) &&
+		      blkid_probe_has_value(probe, "PTTYPE");
 
 	blkid_free_probe(probe);
-	return whole;
+	return nested;
 }
 
 /* Without the name of the file system: a client may have chosen it. */
@@ -53,7 +56,7 @@ static void name_signature(struct sds_traces *traces, const char *path, int fd, 
 	what = what ? what + strlen(HOLDS) : "a foreign signature";
 	snprintf(traces->signature, sizeof(traces->signature), "%.*s", (int)strcspn(what, ","),
 		 what);
-	traces->nested_table = strstr(traces->signature, "partition table") && !is_whole_disk(fd);
+	traces->nested_table = has_nested_table(fd);
 }
 
 static int add_label(int fd, uint64_t offset, struct sds_traces *traces)

@@ -272,6 +272,13 @@ def planted(steps):
 
 
 @stage("deep", release_build=False)
+def wording(steps):
+    """Rewords every error, failure, event and health reason; the simulated cluster must behave the same"""
+    steps.build("switches", "ashlar-sim")
+    steps.command("tests/sim/reworded")
+
+
+@stage("deep", release_build=False)
 def models_large(steps):
     """Protocol models with large bounds"""
     steps.command("tests/model/check", "--large")

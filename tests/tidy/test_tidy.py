@@ -31,7 +31,7 @@ CLEAN = {
                               '#include "mdm/core/control/ledger/ledger.h"\nvoid *q = drill_hook;\n',
     "mdm/core/table.c": MIT_C + '#include "mdm/core/control/drills/drills.h"\nvoid *r = drill_own;\n',
     "sdc/core/sdc.h": MIT_H % "",
-    "mdm/core/event.c": MIT_C + 'int x = mdm_event("SDS_DOWN");\n',
+    "mdm/core/event.c": MIT_C + 'int x = mdm_event("SDS_DOWN", "it is down") + strstr(path, "/dev/");\n',
     "tests/unit/a.h": MIT_H % "",
     "tests/unit/a.c": MIT_C + '#include "a.h"\n#include "sds/core/store_int.h"\n',
     "docs/reference/codes.md": EVENTS % "`SDS_DOWN`",
@@ -71,6 +71,11 @@ CASES = [
     ("cli/a.c", MIT_C + "int x = s->features & ASH_GATE_NEW;\n", "not a mask"),
     ("cli/a.c", MIT_C + "int x = ASH_GATE_NEW | ASH_GATE_OLD;\n", "not a mask"),
     ("cli/a.c", MIT_C + "int x = FACT_CURRENT;\n", "derived only in"),
+    # prose
+    ("cli/a.c", MIT_C + 'int x = strstr(err->message, "pool");\n', "give it a cause"),
+    ("cli/a.c", MIT_C + "int x = strncmp(f(dev->failure, 1), PHRASE, 3);\n", "give it a cause"),
+    ("cli/a.c", MIT_C + 'int x = strstr(text, "is down");\n', "give it a cause"),
+    ("mdm/core/state/reasons.c", MIT_C, "no longer searches"),
     # licences
     ("cli/a.c", "int x;\n", "no SPDX"),
     ("sdc-kmod/a.c", MIT_C, "must be GPL-2.0-only"),

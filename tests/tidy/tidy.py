@@ -16,6 +16,7 @@ import sys
 
 import features
 import layers
+import prose
 
 # Room -> prefixes of what it may include besides itself. The first prefix that fits a path is its
 # room, so that longer ones stand first.
@@ -166,7 +167,7 @@ class Tidy:
                 self.check_advice(path, text)
             if path == "docs/reference/codes.md":
                 self.check_events(path, text)
-        for rules in (layers, features):
+        for rules in (layers, features, prose):
             for path, text in rules.check(self.files, self.read, strip_c):
                 self.say(path, 0, text)
         if with_format:

@@ -14,8 +14,6 @@
 #define ASH_AGENT_ROLES (ASH_AGENT_ROLE(EXPORT_AUTH) + 1)
 #define ASH_HOST_ROLE(name) PB__HOST_ROLE__HOST_##name
 #define ASH_HOST_ROLE_CHOICES "client|exports|target|replication|snmp" /* from HOST_CLIENT on */
-/* Begins AgentStatus.problem if the setup of an optional role has failed. */
-#define ASH_AGENT_SETUP_FAILED "cannot set up "
 /* Ends Inventory.version if the host uses the kernel client, and that release's is not built. */
 #define ASH_AGENT_NO_MODULE "+no-module"
 /* The most data in an order or its result. */

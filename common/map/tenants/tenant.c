@@ -5,9 +5,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/cause.h"
 #include "common/base/clean.h"
 #include "common/base/pb.h"
 #include "common/map/classes.h"
+#include "common/map/older_messages.h"
 #include "common/map/replicas.h"
 #include "common/map/targets/host_group.h"
 
@@ -387,16 +389,15 @@ static bool has_volume_named(const struct ash_tenant_scope *scope, const char *n
 	return false;
 }
 
-/* Pools of different domains can share a name, but only one has the reason among its warnings. */
 static bool is_about_own_pool(const struct ash_tenant_scope *scope, const Pb__QueryReply *all,
-			      const char *name, const char *reason)
+			      const char *name, size_t reason)
 {
 	for (size_t i = 0; i < all->n_pools; i++) {
 		const Pb__PoolStatus *pool = all->pools[i];
 
-		for (size_t w = 0; find(scope, pool->pool) && w < pool->n_warnings; w++)
-			if (!strcmp(pool->name, name) && strstr(reason, pool->warnings[w]))
-				return true;
+		if (find(scope, pool->pool) && !strcmp(pool->name, name) &&
+		    ash_reason_is_about(all, reason, pool))
+			return true;
 	}
 	return false;
 }
@@ -412,6 +413,7 @@ static void add_reason(Pb__QueryReply *q, Pb__Health severity, const char *code,
 	detail.code = (char *)code;
 	detail.object = object;
 	detail.severity = severity;
+	detail.cause = ASH_CAUSE_OTHER;
 	q->reasons[q->n_reasons++] = ash_xstrdup(text);
 	q->reason_details[q->n_reason_details++] = ash_pb_clone(&detail);
 	q->health = MAX(q->health, severity);
@@ -439,8 +441,7 @@ static void add_health(const struct ash_tenant_scope *scope, const Pb__QueryRepl
 
 		if (!name++)
 			continue;
-		if (!strcmp(d->code, "POOL_FULL") &&
-		    is_about_own_pool(scope, all, name, all->reasons[i]))
+		if (!strcmp(d->code, "POOL_FULL") && is_about_own_pool(scope, all, name, i))
 			add_reason(q, d->severity, d->code, "pool", name, "is full");
 		else if ((!strcmp(d->code, "BLOCKS_LOST") || !strcmp(d->code, "SHARDS_LOST")) &&
 			 !strncmp(d->object, "volume:", strlen("volume:")) &&

@@ -25,7 +25,7 @@ static json_t *cache_failure(const struct ash_subject *s)
 
 	if (!ash_device_lacks_cache(dev))
 		return json_null();
-	if (!ash_cache_is_damaged(dev->failure))
+	if (ash_device_cause(dev) != ASH_CAUSE_CACHE_DAMAGED)
 		return json_string("lost");
 	return json_string(dev->cache->abandon == dev->incarnation ? "salvaging" : "damaged");
 }

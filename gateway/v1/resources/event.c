@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/map/older_messages.h"
 #include "gateway/v1/resources/storage.h"
 
 bool v1_load_events(struct v1_call *c)
@@ -15,16 +16,12 @@ bool v1_load_events(struct v1_call *c)
 
 bool v1_find_refusal(struct v1_call *c, const char *code, uint64_t id, struct v1_progress *p)
 {
-	char named[32];
-
-	snprintf(named, sizeof(named), " %" PRIu64 " (", id);
 	if (!v1_load_events(c))
 		return false;
 	for (size_t i = 0; i < c->reply->query->n_events; i++) {
 		const Pb__Event *e = c->reply->query->events[i];
 
-		if (!strcmp(e->code, code) &&
-		    gw_after(e->message + strcspn(e->message, " "), named))
+		if (!strcmp(e->code, code) && ash_event_subject(e) == id)
 			v1_set_state(p, V1_FAILED, "%s", e->message);
 	}
 	return true;

@@ -20,11 +20,12 @@ static bool poll_shutdown(struct v1_call *c, uint64_t id, uint64_t goal, struct 
 		return false;
 	for (size_t i = c->reply->query->n_events; i--;) {
 		const Pb__Event *e = c->reply->query->events[i];
+		enum ash_cause cause = ash_cause_of(ASH_MESSAGE_EVENT, e->cause, e->message);
 
 		if (!strcmp(e->code, "SHUTDOWN_ENDED"))
 			return v1_set_state(
-				p, strstr(e->message, "with the start") ? V1_SUCCEEDED : V1_FAILED,
-				"%s", e->message);
+				p, cause == ASH_CAUSE_SDS_STARTED ? V1_SUCCEEDED : V1_FAILED, "%s",
+				e->message);
 	}
 	return v1_set_state(p, V1_FAILED, "no shutdown is pending");
 }

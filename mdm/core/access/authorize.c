@@ -386,7 +386,7 @@ struct ash_error access_authorize(struct mdm_session *s, const Pb__Request *req)
 	if (ash_failed(&err)) {
 		audit_local(s->svc, &s->principal, action, true, err.message);
 		ash_error_wrap(&err, "permission denied: ");
-		return err;
+		return ash_error_because(ASH_CAUSE_FORBIDDEN, err);
 	}
 	s->principal.audited = row && row->audit == ACCESS_AUDIT_COMMANDS;
 	if (row && row->audit == ACCESS_AUDIT_REQUEST)

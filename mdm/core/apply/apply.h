@@ -114,7 +114,7 @@ struct ash_error mdm_check_site_change(const struct mdm_state *st, int kind, uin
 void mdm_add_extra_address(Pb__MdmMember *m, const char *client, const char *raft);
 
 /* apply_shutdown.c: ends a pending shutdown, if any. @why completes "the shutdown ...". */
-void mdm_shutdown_end(struct mdm_state *st, Pb__Severity severity, const char *why);
+bool mdm_shutdown_end(struct mdm_state *st, Pb__Severity severity, const char *why);
 
 /* apply_map.c: marks the mappings of target nodes when feature planned-stops is enabled. */
 void mdm_mappings_note_published(struct mdm_state *st);
@@ -193,5 +193,8 @@ void mdm_reactors_release_ports(struct mdm_state *st);
 
 /* apply_device.c. Where no PG needs them, its replicas count as never in sync: no witnesses. */
 void mdm_device_distrust(struct mdm_state *st, const Pb__Device *dev);
+enum ash_cause mdm_failure_cause(const Pb__CmdDeviceFailed *c);
+/* Records the text and the cause. The caller touches @dev. */
+void mdm_device_set_failure(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c);
 
 #endif

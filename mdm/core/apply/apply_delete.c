@@ -32,10 +32,12 @@ struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *
 			"snapshot \"%s\" is locked; run `ashlar snapshot set %s --locked off` first",
 			vol->name, vol->name);
 	if (m)
-		return ash_error_make(ASH_E_IN_USE,
-				      "volume \"%s\" is mapped to SDC \"%s\"; unmap it first, or "
-				      "use --force to unmap and remove it",
-				      vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
+		return ash_error_because(
+			ASH_CAUSE_VOLUME_MAPPED,
+			ash_error_make(ASH_E_IN_USE,
+				       "volume \"%s\" is mapped to SDC \"%s\"; unmap it first, or "
+				       "use --force to unmap and remove it",
+				       vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc)));
 	return ash_error_ok();
 }
 

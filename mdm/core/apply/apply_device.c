@@ -424,21 +424,34 @@ static void take_back(struct mdm_state *st, Pb__Device *dev, const char *reason)
 		  dev->name, "device %llu (\"%s\" of SDS \"%s\") was not added: %s",
 		  (unsigned long long)dev->id, dev->name,
 		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), *reason ? reason : "no reason given");
+	mdm_event_explain(st, ASH_CAUSE_OTHER, dev->id);
 	mdm_operations_disk_refused(st, dev, *reason ? reason : "no reason given");
 	mdm_apply_remove_device(st, dev);
 }
 
+enum ash_cause mdm_failure_cause(const Pb__CmdDeviceFailed *c)
+{
+	return ash_cause_of(ASH_MESSAGE_FAILURE, c->cause, c->reason);
+}
+
+void mdm_device_set_failure(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c)
+{
+	mdm_set_string(&dev->failure, *c->reason ? c->reason : "no reason given");
+	dev->cause = mdm_stored_cause(st, mdm_failure_cause(c));
+}
+
 /* `device accept-rollback` depends on the reason. */
-static void note_refusal(struct mdm_state *st, Pb__Device *dev, const char *reason)
+static void note_refusal(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c)
 {
 	if (ash_device_is_damaged(dev) ||
-	    !ash_damage_replaces_failure(mdm_gate_features(st), reason))
+	    !ash_damage_replaces_failure(mdm_gate_features(st), mdm_failure_cause(c)))
 		return;
-	mdm_set_string(&dev->failure, reason);
+	mdm_device_set_failure(st, dev, c);
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	mdm_event(st, PB__SEVERITY__SEV_ERROR, "DEVICE_FAILED", PB__KIND__KIND_DEVICE, dev->name,
 		  "device \"%s\" (%s of SDS \"%s\") is refused: %s", dev->name, dev->path,
-		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), reason);
+		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), c->reason);
+	mdm_event_explain(st, mdm_failure_cause(c), 0);
 }
 
 static void failed_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -457,7 +470,7 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	}
 	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED) {
 		mdm_cache_note_damage(st, dev, c);
-		note_refusal(st, dev, c->reason);
+		note_refusal(st, dev, c);
 		return;
 	}
 	mdm_rows_lose(st, &dev->id, 1);
@@ -466,7 +479,7 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	if (c->out)
 		mdm_set_string(&dev->out, *c->reason ? c->reason : "no reason given");
 	if (mdm_gate_enabled(st, ASH_GATE_DEVICE_DETAILS)) {
-		mdm_set_string(&dev->failure, *c->reason ? c->reason : "no reason given");
+		mdm_device_set_failure(st, dev, c);
 		dev->failed_unix_s = st->unix_ms / 1000;
 	}
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
@@ -474,8 +487,9 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		  PB__KIND__KIND_DEVICE, dev->name, "device \"%s\" (%s of SDS \"%s\") %s: %s",
 		  dev->name, dev->path, mdm_name(st, PB__KIND__KIND_SDS, dev->sds),
 		  outcome_of(st, c), *c->reason ? c->reason : "no reason given");
+	mdm_event_explain(st, mdm_failure_cause(c), 0);
 	if (c->cache_lost && dev->cache)
-		mdm_cache_failed(st, dev, c->reason);
+		mdm_cache_failed(st, dev, mdm_failure_cause(c), c->reason);
 	else
 		mdm_cache_forget_damage(st, dev);
 }

@@ -16,13 +16,14 @@ static void set(struct mdm_state *st, uint64_t version, uint32_t left_s)
 	st->changed = true;
 }
 
-void mdm_shutdown_end(struct mdm_state *st, Pb__Severity severity, const char *why)
+bool mdm_shutdown_end(struct mdm_state *st, Pb__Severity severity, const char *why)
 {
 	if (!st->system->shutdown_version)
-		return;
+		return false;
 	set(st, 0, 0);
 	mdm_event(st, severity, "SHUTDOWN_ENDED", 0, st->system->name,
 		  "the shutdown %s; SDS failover is enabled again", why);
+	return true;
 }
 
 static struct ash_error shutdown_check(const struct mdm_state *st, const void *body)
@@ -54,7 +55,8 @@ static void shutdown_apply(struct mdm_state *st, const void *body, struct mdm_re
 	} else if (c->op == OP(RESTARTED)) {
 		snprintf(why, sizeof(why), "ended with the start of SDS \"%s\"",
 			 mdm_name(st, PB__KIND__KIND_SDS, c->sds));
-		mdm_shutdown_end(st, PB__SEVERITY__SEV_INFO, why);
+		if (mdm_shutdown_end(st, PB__SEVERITY__SEV_INFO, why))
+			mdm_event_explain(st, ASH_CAUSE_SDS_STARTED, 0);
 	} else if (c->seconds) {
 		set(st, c->version, c->seconds);
 	} else {

@@ -51,7 +51,8 @@ void mdm_cache_apply_move(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDe
 /* Completes removals, and hands out the free shares of automatic caches. */
 void mdm_caches_settle(struct mdm_state *st, uint64_t sds_id);
 /* Raises an event unless this failure of the cache is known. */
-void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error);
+void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, enum ash_cause cause,
+		      const char *error);
 /* A device that had failed already reports @c: records if its cache's damage begins or ends. */
 void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c);
 /* A salvaged device fails for another reason before it has reported its cache as intact. */

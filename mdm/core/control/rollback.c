@@ -8,7 +8,6 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "common/map/media.h"
-#include "common/map/remedies.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/migration/tables.h"
@@ -290,15 +289,22 @@ static bool is_refused(const struct mdm_service *svc, const Pb__Device *dev)
 	       !memcmp(heard(svc, dev)->refused_process, sds->session.data, 16);
 }
 
+static enum ash_cause cause_of(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	if (!heard(svc, dev)->acceptable)
+		return ASH_CAUSE_OLDER_OPENING;
+	/* After a revert, the original fails too. */
+	return last_seq(svc, dev) == SEQ_REVERTED ? ASH_CAUSE_REVERTED_WITH_MDM
+						  : ASH_CAUSE_OLDER_IMAGE;
+}
+
 static const char *advice(const struct mdm_service *svc, const Pb__Device *dev)
 {
-	const struct svc_label *label = heard(svc, dev);
-
-	if (label->acceptable && last_seq(svc, dev) == SEQ_REVERTED) /* the original fails too */
-		return ASH_SEE_ACCEPT_ROLLBACK;
-	if (label->acceptable)
-		return ASH_START_ORIGINAL ", or " ASH_SEE_ACCEPT_ROLLBACK;
-	return ASH_START_ORIGINAL ", or remove the device and add it again";
+	if (cause_of(svc, dev) == ASH_CAUSE_REVERTED_WITH_MDM)
+		return "see `ashlar device accept-rollback --help`";
+	if (cause_of(svc, dev) == ASH_CAUSE_OLDER_IMAGE)
+		return "start the original server or disk, or see `ashlar device accept-rollback --help`";
+	return "start the original server or disk, or remove the device and add it again";
 }
 
 static bool is_within_grace(struct mdm_service *svc, const Pb__Device *dev)
@@ -480,6 +486,7 @@ bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, P
 	mdm_reason_add(q, MDM_DEGRADED, "DEVICE_ROLLED_BACK", "device", dev->name,
 		       "device \"%s\" was rolled back or cloned; %s%s%s", dev->name,
 		       advice(svc, dev), *ways ? ". To go on without the original, " : "", ways);
+	mdm_reason_explain(q, cause_of(svc, dev));
 	return true;
 }
 

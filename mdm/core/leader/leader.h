@@ -343,6 +343,7 @@ struct svc_call {
 	Pb__SdsRegister *reg;	/* owned */
 	Pb__PgAnswer **answers; /* owned */
 	size_t answers_count;
+	enum ash_cause note_cause; /* for svc_admin_answer() */
 	uint64_t result_id;
 	uint8_t result_uuid[16];
 	struct mdm_principal principal;

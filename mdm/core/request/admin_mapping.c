@@ -39,6 +39,7 @@ static void fence_is_late(struct svc_call *call)
 		at += (size_t)snprintf(
 			note + at, sizeof(note) - at, " %s",
 			mdm_name(call->svc->st, PB__KIND__KIND_SDS, f->pending_sds[i]));
+	call->note_cause = ASH_CAUSE_FENCE_PENDING;
 	svc_admin_answer(call, note);
 }
 

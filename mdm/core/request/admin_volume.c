@@ -36,10 +36,12 @@ struct ash_error svc_check_labels(const struct mdm_state *st, Pb__VolumeLabel *c
 	*total_bytes += mdm_labels_bytes(labels, count);
 	if (*total_bytes <= MDM_LABELS_TOTAL_BYTES)
 		return err;
-	return ash_error_make(ASH_E_CAPACITY,
-			      "the labels of all volumes would exceed %u MiB; remove some with "
-			      "`ashlar volume label --remove`",
-			      MDM_LABELS_TOTAL_BYTES >> 20);
+	return ash_error_because(
+		ASH_CAUSE_COUNT_LIMIT,
+		ash_error_make(ASH_E_CAPACITY,
+			       "the labels of all volumes would exceed %u MiB; remove some with "
+			       "`ashlar volume label --remove`",
+			       MDM_LABELS_TOTAL_BYTES >> 20));
 }
 
 struct ash_error admin_volume_label_resolve(struct mdm_service *svc, const Pb__Admin *r,

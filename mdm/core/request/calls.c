@@ -26,9 +26,13 @@ void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error 
 	Pb__Reply reply = PB__REPLY__INIT;
 	Pb__Error e = PB__ERROR__INIT;
 
+	/* The gateway answers 403 by this cause, and older ones by the text. */
+	ASH_ASSERT_SLOW(err->code != ASH_E_DENIED || err->cause == ASH_CAUSE_FORBIDDEN ||
+			ash_cause_of(ASH_MESSAGE_ERROR, 0, err->message) != ASH_CAUSE_FORBIDDEN);
 	e.code = err->code;
 	e.message = (char *)err->message;
 	e.field = (char *)err->field;
+	e.cause = ash_cause_stated(err->cause);
 	reply.error = &e;
 	if (s && err->code == ASH_E_NOT_LEADER && !s->svc->leader) {
 		svc_end_transfers(s->svc, s);

@@ -20,6 +20,7 @@ void svc_admin_answer(struct svc_call *call, const char *note)
 	body.uuid.data = call->result_uuid;
 	body.uuid.len = 16;
 	body.note = (char *)svc_tenant_note(call, note);
+	body.cause = ash_cause_stated(call->note_cause);
 	body.replayed = call->replayed;
 	body.memo = call->principal.idempotency.memo;
 	reply.r_case = PB__REPLY__R_ADMIN;

@@ -9,7 +9,6 @@
 #include "common/base/size.h"
 #include "common/map/agents/agent_roles.h"
 #include "common/map/media.h"
-#include "common/map/remedies.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
@@ -100,18 +99,20 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 			"%u PGs degraded; too few fault units are up to rebuild them "
 			"after the grace period; restore the lost devices, or add devices",
 			p->waits);
-	if (missing)
+	if (missing) {
 		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
-				    "%u PGs degraded; the other devices lack %s " ASH_TO_REBUILD_ALL
+				    "%u PGs degraded; the other devices lack %s to rebuild them all"
 				    " after the grace period of %u s; restore the lost devices, "
 				    "add devices, or free space",
 				    p->waits, ash_size_format(missing, size, sizeof(size)),
 				    pool->rebuild_grace_ms / 1000);
-	else if (starts)
+		mdm_reason_explain(r->q, ASH_CAUSE_LACKS_SPACE);
+	} else if (starts) {
 		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
 				    "%u PGs degraded; rebuild starts after a grace period of %u s "
 				    "(`ashlar pool set --rebuild-grace`)",
 				    p->waits, pool->rebuild_grace_ms / 1000);
+	}
 	if (p->stuck)
 		mdm_reason_add_pool(
 			r->q, MDM_WARNING, "REBUILD_BLOCKED", s,
@@ -468,14 +469,15 @@ static void advise_reinstall(struct mdm_service *svc, const Pb__Sds *sds, char *
 	    !ash_agent_daemon(agent, ASH_AGENT_ROLE(SDS)) &&
 	    mdm_gate_enabled(svc->st, ASH_GATE_UPKEEP))
 		snprintf(text, room,
-			 ", and a server of its name has joined; " ASH_IF_REINSTALLED
+			 ", and a server of its name has joined; if its server was reinstalled"
 			 ", run `ashlar server accept %s --reinstalled`",
 			 sds->name);
 	else if (has_successor(svc, sds))
-		snprintf(text, room,
-			 ", and a daemon with another UUID runs at its address; " ASH_IF_REINSTALLED
-			 ", run `ashlar sds reinstall %s`",
-			 sds->name);
+		snprintf(
+			text, room,
+			", and a daemon with another UUID runs at its address; if its server was reinstalled"
+			", run `ashlar sds reinstall %s`",
+			sds->name);
 }
 
 /* The SDS's report ends in advice for every case, since it cannot tell which one applies. */
@@ -495,14 +497,18 @@ static void add_servers(struct report *r)
 	const struct mdm_state *st = r->svc->st;
 
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		enum ash_cause cause;
 		char remedy[256];
 
 		advise_reinstall(r->svc, sds, remedy, sizeof(remedy));
-		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
+		cause = *remedy ? ASH_CAUSE_REINSTALLED : ASH_CAUSE_OTHER;
+		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE) {
 			mdm_reason_add(r->q, MDM_WARNING, "SDS_MAINTENANCE", "sds", sds->name,
 				       "SDS \"%s\" %s maintenance%s%s", sds->name,
 				       sds->maintenance_ends ? "is leaving" : "is in",
 				       sds->up ? "" : ", and is down", remedy);
+			mdm_reason_explain(r->q, cause);
+		}
 		links_tell_cut(r->svc, sds, r->q);
 		links_tell_ties(r->svc, sds, r->q);
 		if (sds->up || mdm_sds_is_away(sds))
@@ -513,7 +519,14 @@ static void add_servers(struct report *r)
 			sds->session.len ? "SDS \"%s\" is down%s"
 					 : "SDS \"%s\" has never registered%s",
 			sds->name, remedy);
+		mdm_reason_explain(r->q, cause);
 	}
+}
+
+static void add_devices(struct report *r)
+{
+	const struct mdm_state *st = r->svc->st;
+
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const char *what = dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? "has failed"
 				   : dev->state == PB__DEVICE_STATE__DEVICE_DOWN ? "is not open"
@@ -557,6 +570,8 @@ static void add_servers(struct report *r)
 			       device_code(r->svc, dev), "device", dev->name,
 			       "device \"%s\" of SDS \"%s\" %s", dev->name,
 			       mdm_name(st, PB__KIND__KIND_SDS, dev->sds), what);
+		if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
+			mdm_reason_explain(r->q, ash_device_cause(dev));
 	}
 	health_tell_slow_servers(r->svc, r->q);
 	sideline_tell(r->svc, r->q);
@@ -742,6 +757,7 @@ static void add_status(struct report *r)
 	controllers_report(r->svc, REPORT_DATA, r->q);
 	controllers_report(r->svc, REPORT_OUTAGES, r->q);
 	add_servers(r);
+	add_devices(r);
 	add_device_stats(r);
 	controllers_report(r->svc, REPORT_SERVICES, r->q);
 	add_sdc_sessions(r);

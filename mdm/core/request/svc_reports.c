@@ -138,6 +138,8 @@ void svc_device_failed(struct mdm_session *s, uint64_t id, const Pb__DeviceFaile
 	c.device = r->device;
 	c.incarnation = r->incarnation;
 	c.reason = r->reason;
+	c.cause = mdm_stored_cause(s->svc->st,
+				   ash_cause_of(ASH_MESSAGE_FAILURE, r->cause, r->reason));
 	c.cache_lost = r->cache_lost && dev && dev->cache;
 	if (c.cache_lost && *r->path == '/' && strlen(r->path) <= 255 &&
 	    mdm_gate_enabled(s->svc->st, ASH_GATE_CACHE_RECOVERY))

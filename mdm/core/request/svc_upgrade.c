@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/older_messages.h"
 #include "common/map/upgrade.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
@@ -145,24 +146,12 @@ static uint64_t *list_sdcs_with(const Pb__UpgradeReply *report, uint64_t feature
 	return sdcs;
 }
 
-/* Messages are matched in the wording of every release. */
-static bool tells_of_loss(const Pb__Event *e)
-{
-	if (!strcmp(e->code, "DATA_GIVEN_UP"))
-		return !strstr(e->message, ": 0 ");
-	if (!strcmp(e->code, "ROLLBACK_ACCEPTED"))
-		return e->severity == PB__SEVERITY__SEV_CRITICAL;
-	if (!strcmp(e->code, "SYSTEM_RECOVERED"))
-		return !strstr(e->message, ", 0 SDSs");
-	return !strcmp(e->code, "SYSTEM_RESTORED") && strstr(e->message, "data loss was accepted");
-}
-
 /* The leader decides, because members of different releases have recorded different events. */
 static bool has_unflagged_loss(const struct mdm_state *st)
 {
 	for (size_t i = 0; i < st->events_count && !mdm_gate_enabled(st, ASH_GATE_VERIFICATION);
 	     i++)
-		if (tells_of_loss(st->events[i]))
+		if (ash_event_tells_of_loss(st->events[i]))
 			return true;
 	return false;
 }

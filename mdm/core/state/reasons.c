@@ -21,11 +21,13 @@ void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, co
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
+	ash_reword(text);
 	q->reasons = mdm_list_grow(q->reasons, q->n_reasons);
 	q->reasons[q->n_reasons++] = ash_xstrdup(text);
 
 	pb__reason_detail__init(detail);
 	detail->severity = severity;
+	detail->cause = ASH_CAUSE_OTHER;
 	mdm_set_string(&detail->code, code);
 	if (kind) {
 		snprintf(text, sizeof(text), "%s:%s", kind, name);
@@ -35,6 +37,11 @@ void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, co
 	q->reason_details[q->n_reason_details++] = detail;
 	if (severity > q->health)
 		q->health = severity;
+}
+
+void mdm_reason_explain(Pb__QueryReply *q, enum ash_cause cause)
+{
+	q->reason_details[q->n_reason_details - 1]->cause = ash_cause_stated(cause);
 }
 
 Pb__Health mdm_loss_severity(uint64_t features)
@@ -56,10 +63,12 @@ void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *cod
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
+	ash_reword(text);
 	pool->warnings = mdm_list_grow(pool->warnings, pool->n_warnings);
 	pool->warnings[pool->n_warnings++] = ash_xstrdup(text);
 	mdm_reason_add(q, severity, code, "pool", pool->name, "%s \"%s\": %s",
 		       mdm_pool_noun(pool->name), pool->name, text);
+	q->reason_details[q->n_reason_details - 1]->pool = pool->pool;
 }
 
 static bool has_namesake(const struct mdm_state *st, const Pb__Pool *pool)
@@ -81,6 +90,7 @@ void mdm_reasons_qualify_pool(const struct mdm_state *st, Pb__QueryReply *q, siz
 	for (size_t i = first; i < q->n_reasons; i++) {
 		const char *rest = strstr(q->reasons[i], name);
 
+		q->reason_details[i]->pool = pool->id;
 		if (!rest)
 			continue;
 		rest += strlen(name);

@@ -3,6 +3,7 @@
 #ifndef ASHLAR_MDM_CORE_REASONS_H
 #define ASHLAR_MDM_CORE_REASONS_H
 
+#include "common/base/cause.h"
 #include "proto/mgmt/admin.pb-c.h"
 
 /* Severities. A warning leaves the health at "ok". */
@@ -31,7 +32,11 @@ const char *mdm_pool_noun(const char *name);
 void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, const char *kind,
 		    const char *name, const char *fmt, ...) __attribute__((format(printf, 6, 7)));
 
-/* The same for a pool: prefixes the pool's name, and also appends to @pool->warnings. */
+/* Gives the reason that was just added its cause. */
+void mdm_reason_explain(Pb__QueryReply *q, enum ash_cause cause);
+
+/* As mdm_reason_add(), for a pool: prefixes the pool's name, and also appends to @pool->warnings.
+ */
 void mdm_reason_add_pool(Pb__QueryReply *q, Pb__Health severity, const char *code,
 			 Pb__PoolStatus *pool, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 
@@ -243,7 +244,9 @@ void mdm_event(struct mdm_state *st, Pb__Severity severity, const char *code, in
 	e->severity = severity;
 	mdm_set_string(&e->code, code);
 	mdm_set_string(&e->object, object);
+	ash_reword(text);
 	mdm_set_string(&e->message, text);
+	e->cause = mdm_stored_cause(st, ASH_CAUSE_OTHER);
 	if (st->events_count == MDM_EVENTS_MAX) {
 		ash_pb_free(st->events[0]);
 		memmove(st->events, st->events + 1, (MDM_EVENTS_MAX - 1) * sizeof(*st->events));
@@ -251,6 +254,19 @@ void mdm_event(struct mdm_state *st, Pb__Severity severity, const char *code, in
 	}
 	st->events = mdm_list_grow(st->events, st->events_count);
 	st->events[st->events_count++] = e;
+}
+
+uint32_t mdm_stored_cause(const struct mdm_state *st, enum ash_cause cause)
+{
+	return mdm_gate_enabled(st, ASH_GATE_CAUSES) ? ash_cause_stated(cause) : ASH_CAUSE_UNSTATED;
+}
+
+void mdm_event_explain(struct mdm_state *st, enum ash_cause cause, uint64_t subject)
+{
+	Pb__Event *e = st->events[st->events_count - 1];
+
+	e->cause = mdm_stored_cause(st, cause);
+	e->subject = e->cause ? subject : 0;
 }
 
 bool mdm_belongs(const struct mdm_state *st, const Pb__Device *dev, int kind, uint64_t id)

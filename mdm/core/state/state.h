@@ -195,6 +195,10 @@ void mdm_touch(struct mdm_state *st, int kind, void *obj);
 void mdm_remove(struct mdm_state *st, int kind, uint64_t id); /* frees, records the removal */
 void mdm_event(struct mdm_state *st, Pb__Severity severity, const char *code, int kind,
 	       const char *name, const char *fmt, ...) __attribute__((format(printf, 6, 7)));
+/* Completes the event that was just raised. */
+void mdm_event_explain(struct mdm_state *st, enum ash_cause cause, uint64_t subject);
+/* What a command or the state may say of @cause: nothing before the feature "causes". */
+uint32_t mdm_stored_cause(const struct mdm_state *st, enum ash_cause cause);
 
 /* ---------------------------------------------------------------- rows.c */
 

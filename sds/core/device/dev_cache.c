@@ -123,7 +123,7 @@ static const char *error_text(int error)
 
 /* ------------------------------------------------------------ opening a share */
 
-static void give_up(struct sds_dev *dev, const char *why, uint64_t now)
+static void give_up(struct sds_dev *dev, enum ash_cause cause, const char *why, uint64_t now)
 {
 	struct sds_dev_cache *c = &dev->cache;
 
@@ -131,6 +131,7 @@ static void give_up(struct sds_dev *dev, const char *why, uint64_t now)
 		sds_trace(dev->s, ASH_LOG_WARN, "event=cache_failed device=%llu why=\"%s\"",
 			  (unsigned long long)dev->id, why);
 	snprintf(c->error, sizeof(c->error), "%s", why);
+	c->cause = cause;
 	c->retry_ns = now + RETRY_NS;
 	c->request = NULL;
 	c->since_ns = 0;
@@ -155,9 +156,14 @@ static bool is_abandoned(const struct sds_dev *dev)
 	return d && d->cache.abandon && d->cache.abandon == d->incarnation;
 }
 
-static const char *damage_text(const struct sds_dev *dev)
+static void explain_loss(struct sds_dev *dev, enum ash_cause cause, const char *error)
 {
-	return is_forgotten(dev) ? dev_damage_advice : UNUSABLE ASH_CACHE_DAMAGED;
+	if (cause != ASH_CAUSE_CACHE_DAMAGED)
+		dev_explain(dev, ASH_CAUSE_CACHE_LOST, UNUSABLE "%.340s", error);
+	else if (is_forgotten(dev))
+		dev_explain(dev, ASH_CAUSE_METADATA_DAMAGED, "%s", dev_damage_advice);
+	else
+		dev_explain(dev, cause, UNUSABLE "%.340s", error);
 }
 
 /* Openings that failed have raised the label's incarnation; the report is about the MDM's. */
@@ -170,22 +176,19 @@ static void note_lost(struct sds_dev *dev)
 		dev->label.incarnation = d->incarnation;
 }
 
-static void end_wait(struct sds_dev *dev, const char *error)
+static void end_wait(struct sds_dev *dev, enum ash_cause cause, const char *error)
 {
-	void (*ready)(struct sds_dev * dev, const char *error) = dev->cache.ready;
-	char why[sizeof(dev->why)];
+	void (*ready)(struct sds_dev * dev, bool usable) = dev->cache.ready;
 
 	if (!waits_for_bound_share(dev))
 		error = NULL; /* the open device tries again, and reports the result */
 	dev->cache.ready = NULL;
 	dev->cache.request = NULL;
-	if (error)
+	if (error) {
 		note_lost(dev);
-	if (is_forgotten(dev) && ash_cache_is_damaged(error))
-		snprintf(why, sizeof(why), "%s", dev_damage_advice);
-	else
-		snprintf(why, sizeof(why), UNUSABLE "%.340s", error ? error : "");
-	ready(dev, error ? why : NULL);
+		explain_loss(dev, cause, error);
+	}
+	ready(dev, !error);
 }
 
 static void recovered(void *arg, int result)
@@ -198,11 +201,11 @@ static void recovered(void *arg, int result)
 	sds_dcache_stats(dev->cache.ssd, &stats);
 	dev->cache.salvages = stats.table_damaged && !result;
 	if (stats.table_damaged && (result == -EIO || result == -EBADMSG))
-		end_wait(dev, ASH_CACHE_DAMAGED);
+		end_wait(dev, ASH_CAUSE_CACHE_DAMAGED, ASH_CACHE_DAMAGED);
 	else if (result == -ESTALE && owns_bound_share(dev))
-		end_wait(dev, MISMATCH ", or " ASH_CACHE_DAMAGED);
+		end_wait(dev, ASH_CAUSE_CACHE_DAMAGED, MISMATCH ", or " ASH_CACHE_DAMAGED);
 	else
-		end_wait(dev, result ? error_text(result) : NULL);
+		end_wait(dev, ASH_CAUSE_OTHER, result ? error_text(result) : NULL);
 }
 
 static void not_opened(struct sds_dev *dev, int result, const char *why)
@@ -210,6 +213,8 @@ static void not_opened(struct sds_dev *dev, int result, const char *why)
 	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
 	struct sds_dev_cache *c = &dev->cache;
 	uint64_t now = sds_now(dev->s), patience_ns = result == -EBUSY ? BUSY_NS : 0;
+	/* The shell reports an SSD whose label is overwritten as -EUCLEAN. */
+	enum ash_cause cause = result == -EUCLEAN ? ASH_CAUSE_CACHE_DAMAGED : ASH_CAUSE_OTHER;
 
 	if (c->ready && !waits_for_bound_share(dev))
 		patience_ns = 0;
@@ -218,9 +223,9 @@ static void not_opened(struct sds_dev *dev, int result, const char *why)
 	if (now + RETRY_SOON_NS < c->since_ns + patience_ns)
 		c->retry_ns = now + RETRY_SOON_NS;
 	else if (c->ready)
-		end_wait(dev, why);
+		end_wait(dev, cause, why);
 	else
-		give_up(dev, why, now);
+		give_up(dev, cause, why, now);
 }
 
 static void attach(struct sds_dev *dev, const struct sds_share *share)
@@ -247,7 +252,7 @@ static void attach(struct sds_dev *dev, const struct sds_share *share)
 	else
 		err = sds_dcache_attach(c->ssd, share->disk, &c->link);
 	if (err) {
-		give_up(dev, error_text(err), sds_now(dev->s));
+		give_up(dev, ASH_CAUSE_OTHER, error_text(err), sds_now(dev->s));
 		return;
 	}
 	c->error[0] = '\0';
@@ -321,9 +326,11 @@ static void pursue_share(struct sds_dev *dev, uint64_t now)
 	else if (!c->request || now < c->since_ns + (optional ? WARM_PATIENCE_NS : 2 * PATIENCE_NS))
 		return;
 	else if (c->ready)
-		end_wait(dev, error_text(-ETIMEDOUT));
-	else /* one hung thread is enough, so the request stays */
+		end_wait(dev, ASH_CAUSE_OTHER, error_text(-ETIMEDOUT));
+	else { /* one hung thread is enough, so the request stays */
 		snprintf(c->error, sizeof(c->error), "%s", error_text(-ETIMEDOUT));
+		c->cause = ASH_CAUSE_OTHER;
+	}
 }
 
 /* ------------------------------------------------------------ an SSD that hangs */
@@ -377,7 +384,7 @@ static bool may_be_warm(const struct sds_dev *dev)
 	return dev->label.clean && stays_warm(dev->s) && order->mode && !order->format;
 }
 
-void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, const char *error))
+void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, bool usable))
 {
 	struct sds_dev_cache *c = &dev->cache;
 	struct sds *s = dev->s;
@@ -390,7 +397,7 @@ void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, cons
 	c->ssd = sds_dcache_new(s->port, dev->disk, &c->retired);
 	c->ram = sds_dcache_new(s->port, sds_dcache_disk(c->ssd), &c->retired);
 	if (!dev->label.cache.binding && !may_be_warm(dev)) {
-		ready(dev, NULL);
+		ready(dev, true);
 		return;
 	}
 	c->ready = ready;
@@ -406,16 +413,20 @@ bool dev_cache_lost_data(const struct sds_dev *dev)
 	return stats.lost_blocks || dev->cache.salvages || is_abandoned(dev);
 }
 
-const char *dev_cache_try_salvage(struct sds_dev *dev)
+bool dev_cache_try_salvage(struct sds_dev *dev)
 {
 	bool tried = dev->cache.salvages;
 
 	if (!tried && is_abandoned(dev)) {
 		dev->cache.salvages = true;
-		return NULL;
+		return true;
 	}
 	note_lost(dev);
-	return tried ? UNUSABLE "too much is lost for a salvage" : damage_text(dev);
+	if (tried)
+		explain_loss(dev, ASH_CAUSE_OTHER, "too much is lost for a salvage");
+	else
+		explain_loss(dev, ASH_CAUSE_CACHE_DAMAGED, ASH_CACHE_DAMAGED);
+	return false;
 }
 
 bool dev_cache_is_repairing(const struct sds_dev *dev)
@@ -433,7 +444,7 @@ bool dev_cache_damage_is_news(const struct sds_dev *dev)
 	const struct ash_map_cache *order = order_of(dev);
 
 	return dev->cache.lost && !dev->store && reports_recovery(dev->s) && order->order &&
-	       ash_cache_is_damaged(dev->why) != order->damaged;
+	       (dev->cause == ASH_CAUSE_CACHE_DAMAGED) != order->damaged;
 }
 
 struct ash_disk *dev_top_disk(const struct sds_dev *dev)
@@ -488,8 +499,8 @@ void dev_cache_blame(struct sds_dev *dev, int error)
 	if (!stats.bound || !stats.error || stats.disk_failed)
 		return;
 	dev->cache.lost = true;
-	snprintf(dev->why, sizeof(dev->why), "its write-back cache failed: %s",
-		 error_text(stats.error));
+	dev_explain(dev, ASH_CAUSE_CACHE_LOST, "its write-back cache failed: %s",
+		    error_text(stats.error));
 }
 
 /* The scan offers a disk under each of its names, so a stable name is never replaced. */
@@ -585,7 +596,7 @@ static void steer_ssd(struct sds_dev *dev, uint64_t now)
 		return;
 	c->attached = false;
 	if (stats.error)
-		give_up(dev, error_text(stats.error), now);
+		give_up(dev, ASH_CAUSE_OTHER, error_text(stats.error), now);
 	else
 		sds_trace(dev->s, ASH_LOG_NOTICE, "event=cache_released device=%llu",
 			  (unsigned long long)dev->id);
@@ -669,7 +680,7 @@ void dev_cache_tick(struct sds_dev *dev, uint64_t now)
 	if (dev->cache.ready && !dev->cache.attached) {
 		pursue_share(dev, now);
 	} else if (waits_for_bound_share(dev) && is_silent(&dev->cache, PATIENCE_NS)) {
-		end_wait(dev, error_text(-ETIMEDOUT));
+		end_wait(dev, ASH_CAUSE_OTHER, error_text(-ETIMEDOUT));
 	} else if (dev->state == DEV_OPEN) {
 		steer_ssd(dev, now);
 		steer_ram(dev);
@@ -782,6 +793,7 @@ void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats)
 		r->error = (char *)c->error;
 	else if (r->state == PB__CACHE_STATE__CACHE_DRAINING)
 		r->error = (char *)drain_obstacle(&ssd);
+	r->cause = r->state == PB__CACHE_STATE__CACHE_FAILED ? c->cause : ASH_CAUSE_OTHER;
 	if (c->attached && is_ordered(order_of(dev), &c->link)) {
 		r->cache_encrypted = c->ssd_encrypted;
 		r->share_bytes = c->share_bytes;

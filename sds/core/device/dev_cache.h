@@ -3,6 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_DEVICE_DEV_CACHE_H
 #define ASHLAR_SDS_CORE_DEVICE_DEV_CACHE_H
 
+#include "common/base/cause.h"
 #include "sds/core/base/context.h"
 #include "sds/core/cache/cache.h"
 
@@ -13,7 +14,7 @@ struct sds_dev_cache {
 	struct sds_dcache *ram, *ssd; /* the store is on @ram, that on @ssd, that on the disk */
 	bool rotational, encrypted;   /* of the disk, as detected */
 	/* Set while the device waits for the share that its label names, or that may be warm. */
-	void (*ready)(struct sds_dev *dev, const char *error);
+	void (*ready)(struct sds_dev *dev, bool usable);
 	bool lost;     /* the device has failed for want of that share */
 	bool salvages; /* the store is opened without what the share has lost */
 
@@ -22,6 +23,7 @@ struct sds_dev_cache {
 	uint64_t since_ns;   /* of the present series of attempts, or 0 */
 	uint64_t retry_ns;
 	char error[300];
+	enum ash_cause cause; /* of @error */
 	bool attached, ssd_encrypted;
 	bool start_logged;
 	uint64_t saving_ticks; /* a sign of progress, since the cache limits the time itself */
@@ -52,14 +54,14 @@ void dev_cache_release(struct sds_dev *dev);
 const char *dev_unencrypted(const struct sds *s, uint64_t id, const char *path);
 /*
  * Puts the caches on dev->disk, and recovers a write-back cache that the label names, or the clean
- * lines of a read cache. @ready may run before this returns. After an @error the disk can only be
- * closed.
+ * lines of a read cache. @ready may run before this returns. Unless it is @usable, dev->why has the
+ * reason, and the disk can only be closed.
  */
-void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, const char *error));
+void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, bool usable));
 /* After the store has failed to open: whether that is due to what the SSD has lost. */
 bool dev_cache_lost_data(const struct sds_dev *dev);
-/* Then: NULL if the store is to be opened again, for a salvage; else why the device fails. */
-const char *dev_cache_try_salvage(struct sds_dev *dev);
+/* Then: whether the store is to be opened again, for a salvage. If not, dev->why says why. */
+bool dev_cache_try_salvage(struct sds_dev *dev);
 /*
  * Whether an open device must not be offered to the MDM yet. Its admission ends the operator's
  * consent, so a crash would leave it refused for damage that was already abandoned.

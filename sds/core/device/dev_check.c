@@ -30,7 +30,7 @@ static void take_verdict(struct sds_dev *dev, int result, const Pb__Reply *reply
 	if (!dev->checked)
 		dev->retry_ns = sds_now(dev->s) + CHECK_RETRY_MS * MS;
 	if (code == ASH_E_DENIED)
-		snprintf(dev->why, sizeof(dev->why), "refused: %.150s", reply->error->message);
+		dev_explain(dev, ASH_CAUSE_OTHER, "refused: %.150s", reply->error->message);
 }
 
 static void on_reply(void *arg, int result, const Pb__Reply *reply)

@@ -20,10 +20,9 @@ static void nothing(void *arg)
 
 /* An order of the map that cannot be carried out: the MDM is told why. Kept in the list, so that
  * the order is not tried again and again. */
-static void order_failed(struct sds_dev *dev, int err, const char *why)
+static void fail_order(struct sds_dev *dev, int err)
 {
 	dev->error = err;
-	snprintf(dev->why, sizeof(dev->why), "%s", why);
 	dev_say(dev, ASH_LOG_ERROR, "device_refused");
 	dev->state = DEV_FAILED;
 	dev->s->devs_due = true;
@@ -32,6 +31,12 @@ static void order_failed(struct sds_dev *dev, int err, const char *why)
 		dev->disk = NULL;
 		dev->cache.ram = dev->cache.ssd = NULL;
 	}
+}
+
+static void order_failed(struct sds_dev *dev, int err, const char *why)
+{
+	dev_explain(dev, ASH_CAUSE_OTHER, "%s", why);
+	fail_order(dev, err);
 }
 
 const char dev_damage_advice[] = ASH_METADATA_DAMAGED
@@ -47,16 +52,16 @@ static void on_failed(void *owner, int err)
 		return;
 	dev->error = err;
 	if (err == -ETIMEDOUT)
-		snprintf(dev->why, sizeof(dev->why), "disk I/O timed out after %llu s%s",
-			 (unsigned long long)(DEV_GIVE_UP * dev_deadline_ns(dev->s) / SEC),
-			 dev->held ? " in a drill" : "");
+		dev_explain(dev, ASH_CAUSE_OTHER, "disk I/O timed out after %llu s%s",
+			    (unsigned long long)(DEV_GIVE_UP * dev_deadline_ns(dev->s) / SEC),
+			    dev->held ? " in a drill" : "");
 	else if (err == -ESTALE)
-		snprintf(dev->why, sizeof(dev->why),
-			 "the disk was rolled back while in use, or has lost a durable write");
+		dev_explain(dev, ASH_CAUSE_OTHER,
+			    "the disk was rolled back while in use, or has lost a durable write");
 	else if (err == -EBADMSG)
-		snprintf(dev->why, sizeof(dev->why), "%s", dev_damage_advice);
+		dev_explain(dev, ASH_CAUSE_METADATA_DAMAGED, "%s", dev_damage_advice);
 	else
-		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
+		dev_explain(dev, ASH_CAUSE_OTHER, "disk error %d (%s)", -err, strerror(-err));
 	dev_cache_blame(dev, err);
 	dev->state = DEV_FAILED;
 	dev->s->devs_due = true;
@@ -92,17 +97,17 @@ static const char *why_not_opened(const struct sds_dev *dev, int result)
 static void not_opened(struct sds_dev *dev, int result)
 {
 	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
-	char why[sizeof(dev->why)];
+	const char *why = why_not_opened(dev, result);
 
-	snprintf(why, sizeof(why), "opening failed: %s", why_not_opened(dev, result));
+	dev_explain(dev, why == dev_damage_advice ? ASH_CAUSE_METADATA_DAMAGED : ASH_CAUSE_OTHER,
+		    "opening failed: %s", why);
 	if (d && !dev->adding)
 		dev->label.incarnation = d->incarnation;
 	if (dev->adding || (!dev->s->stopping && (result == -EBADMSG || result == -EIO))) {
-		order_failed(dev, result, why);
+		fail_order(dev, result);
 		return;
 	}
 	dev->error = result;
-	snprintf(dev->why, sizeof(dev->why), "%s", why);
 	dev_say(dev, ASH_LOG_ERROR, "device_not_opened");
 	dev_let_disk_go(dev);
 }
@@ -128,7 +133,7 @@ static void use_cache(struct sds *s, struct sds_store *store)
 		sds_store_use_cache(store, s->cache);
 }
 
-static void caches_ready(struct sds_dev *dev, const char *error);
+static void caches_ready(struct sds_dev *dev, bool usable);
 
 static void opened(void *arg, int result, struct sds_store *store)
 {
@@ -145,7 +150,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	}
 	if (may_salvage(dev, result)) {
 		dev->salvaged = true;
-		caches_ready(dev, NULL);
+		caches_ready(dev, true);
 		return;
 	}
 	if (result) {
@@ -190,13 +195,13 @@ static void power_of(const struct sds_dev *dev, uint8_t ret_id[16])
 		ret_id[i] ^= (uint8_t)(dev->disk->appearance >> (8 * i));
 }
 
-static void caches_ready(struct sds_dev *dev, const char *error)
+static void caches_ready(struct sds_dev *dev, bool usable)
 {
 	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
 	uint8_t power[16];
 
-	if (error) {
-		order_failed(dev, -ENODEV, error);
+	if (!usable) {
+		fail_order(dev, -ENODEV);
 		return;
 	}
 	power_of(dev, power);
@@ -262,7 +267,7 @@ static bool is_from_the_past(const struct sds *s, const struct sds_label *label)
 static void ignore(struct sds_dev *dev, int level, const char *why)
 {
 	if (why != dev->why)
-		snprintf(dev->why, sizeof(dev->why), "%s", why);
+		dev_explain(dev, ASH_CAUSE_OTHER, "%s", why);
 	dev_say(dev, level, "disk_ignored");
 	dev->id = 0;
 	dev_let_disk_go(dev);

@@ -21,7 +21,7 @@ bool dev_failure_recorded(const struct sds_dev *dev)
 	       (d->state == PB__DEVICE_STATE__DEVICE_FAILED && !dev_cache_disk_renamed(dev) &&
 		!dev_cache_damage_is_news(dev) &&
 		(d->damaged ||
-		 !ash_damage_replaces_failure(ash_map_features(dev->s->map), dev->why)));
+		 !ash_damage_replaces_failure(ash_map_features(dev->s->map), dev->cause)));
 }
 
 static bool is_here(const struct sds *s, uint64_t device)
@@ -61,7 +61,7 @@ void dev_find_missing(struct sds *s)
 		dev->id = d->id;
 		dev->label.incarnation = d->incarnation;
 		dev->state = DEV_FAILED;
-		snprintf(dev->why, sizeof(dev->why), "it failed before the MDM knew it as open");
+		dev_explain(dev, ASH_CAUSE_OTHER, "it failed before the MDM knew it as open");
 		dev_say(dev, ASH_LOG_WARN, "device_missing");
 	}
 }
@@ -143,6 +143,7 @@ static void report_done(void *arg, int result, const Pb__Reply *reply)
 	struct sds_dev *dev = reported(&r);
 	int code = result == 0 && reply->error ? reply->error->code : 0;
 	char reason[sizeof(dev->why)];
+	enum ash_cause cause;
 
 	free(arg);
 	if (!dev)
@@ -152,11 +153,14 @@ static void report_done(void *arg, int result, const Pb__Reply *reply)
 	if (!code)
 		return;
 	memcpy(reason, dev->why, sizeof(reason));
-	snprintf(dev->why, sizeof(dev->why), "%.150s", reply->error->message);
+	cause = dev->cause;
+	dev_explain(dev, ASH_CAUSE_OTHER, "%.150s", reply->error->message);
 	dev->error = code;
 	dev_say(dev, ASH_LOG_WARN, "device_report_refused");
-	if (dev->state == DEV_FAILED) /* the report is repeated */
+	if (dev->state == DEV_FAILED) { /* the report is repeated */
 		memcpy(dev->why, reason, sizeof(reason));
+		dev->cause = cause;
+	}
 	if (dev->state == DEV_OPEN && (code == ASH_E_DENIED || code == ASH_E_NOT_FOUND ||
 				       code == ASH_E_INVALID || code == ASH_E_STATE))
 		dev_close(dev, "the MDM refuses it");
@@ -193,6 +197,7 @@ static void report_failed(struct sds_dev *dev)
 	failed.device = dev->id;
 	failed.incarnation = dev->adding ? 0 : dev->label.incarnation;
 	failed.reason = dev->why;
+	failed.cause = ash_cause_stated(dev->cause);
 	failed.cache_lost = dev->cache.lost;
 	if (dev_cache_disk_renamed(dev))
 		failed.path = dev->path;

@@ -6,6 +6,7 @@
 #ifndef ASHLAR_SDS_CORE_DEVICE_DEVICE_H
 #define ASHLAR_SDS_CORE_DEVICE_DEVICE_H
 
+#include "common/base/cause.h"
 #include "sds/core/base/context.h"
 #include "sds/core/base/pace.h"
 #include "sds/core/base/queue.h"
@@ -131,6 +132,7 @@ struct sds_dev {
 	bool checked;	    /* the MDM has compared its label; @why is set if it refused */
 	uint64_t report_ns; /* not before */
 	int error;
+	enum ash_cause cause; /* of @why; set both with dev_explain() */
 	char why[400];
 	struct ash_list space_wait;   /* ops that wait for extents */
 	uint32_t parts, leads, built; /* groups: it has a part in, leads, takes a new copy of */
@@ -189,6 +191,9 @@ struct sds_dev *dev_new(struct sds *s, const char *path);
 void dev_forget(struct sds_dev *dev); /* frees it */
 /* Closes the disk, then forgets the device. Not for one with a store, which has the disk. */
 void dev_let_disk_go(struct sds_dev *dev);
+/* Says why the device fails or closes. No argument may point into dev->why. */
+void dev_explain(struct sds_dev *dev, enum ash_cause cause, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
 /* Lets go of an open device once its last operation has ended. No effect on others. */
 void dev_close(struct sds_dev *dev, const char *why);
 /* A line of the log with what is known of it; level is an ASH_LOG_*. */

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: MIT
 /* Devices: which there are, and how one is let go: when its last operation has ended. */
 #include <assert.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
@@ -94,13 +96,27 @@ static void store_closed(void *arg, int result)
 	dev_forget(arg);
 }
 
+void dev_explain(struct sds_dev *dev, enum ash_cause cause, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(dev->why, sizeof(dev->why), fmt, ap);
+	va_end(ap);
+	/* Until the feature "causes" is enabled, the MDMs go by the text. */
+	ASH_ASSERT_SLOW(ash_cause_of(ASH_MESSAGE_FAILURE, 0, dev->why) == cause ||
+			cause == ASH_CAUSE_OTHER);
+	ash_reword(dev->why);
+	dev->cause = cause;
+}
+
 /* The store closes the disk itself. */
 void dev_close(struct sds_dev *dev, const char *why)
 {
 	if (dev->state != DEV_OPEN)
 		return;
 	dev->state = DEV_CLOSING;
-	snprintf(dev->why, sizeof(dev->why), "%s", why);
+	dev_explain(dev, ASH_CAUSE_OTHER, "%s", why);
 	dev_say(dev, ASH_LOG_NOTICE, "device_closing");
 	dev->s->dev_events->changed(dev->s, dev->id);
 	dev->s->devs_due = true;

@@ -6,7 +6,6 @@
 
 #include "common/base/gate.h"
 #include "common/map/media.h"
-#include "common/map/remedies.h"
 #include "sds/core/device/device.h"
 
 bool dev_is_closed(const struct ash_map_device *d)
@@ -158,27 +157,27 @@ static void report(struct sds *s, const struct ash_map_device *d, const char *pa
 	dev->error = traces->signature[0] ? -EEXIST : -ENODATA;
 	if (!has_data_of(d, traces) && !shows_last_open(&traces->media, d) &&
 	    is_anonymous_at_home(d, path, traces))
-		snprintf(
-			dev->why, sizeof(dev->why),
+		dev_explain(
+			dev, ASH_CAUSE_DISK_IN_DOUBT,
 			"the disk at %.150s has no label and no data of this device%s%.40s. It has "
-			"no serial number, so it may have been erased or be another disk. If the " ASH_ATTACH_OWN_DISK
+			"no serial number, so it may have been erased or be another disk. If the device's disk exists, attach it"
 			"; otherwise remove the device",
 			path, traces->signature[0] ? ", and holds " : "", traces->signature);
 	else if (!has_data_of(d, traces))
-		snprintf(
-			dev->why, sizeof(dev->why),
+		dev_explain(
+			dev, ASH_CAUSE_OTHER,
 			"its disk %.200s was erased%s%.40s: its labels, journal and extent table are "
 			"lost, so it cannot be salvaged; remove the device",
 			path, traces->signature[0] ? " and holds " : "", traces->signature);
 	else if (traces->signature[0])
-		snprintf(
-			dev->why, sizeof(dev->why),
-			"its disk holds %.40s. If it was reused, remove the device. If not, " ASH_RUN_WIPEFS
+		dev_explain(
+			dev, ASH_CAUSE_DISK_IN_DOUBT,
+			"its disk holds %.40s. If it was reused, remove the device. If not, verify the path and run `wipefs"
 			" %.3s %.255s`",
 			traces->signature, traces->nested_table ? "-af" : "-a", path);
 	else
-		snprintf(
-			dev->why, sizeof(dev->why),
+		dev_explain(
+			dev, ASH_CAUSE_METADATA_DAMAGED,
 			ASH_METADATA_DAMAGED
 			": both labels of %.200s are lost; remove the device and add it again. If "
 			"it has the last current replica of any data, `ashlar status` tells how to "

@@ -154,7 +154,7 @@ void caches_abandon_damage(struct sim_sds *s)
 		Pb__Command cmd = PB__COMMAND__INIT;
 		Pb__CmdCacheSet c = PB__CMD_CACHE_SET__INIT;
 
-		if (!dev || !ash_device_lacks_cache(dev) || !ash_cache_is_damaged(dev->failure) ||
+		if (!dev || !ash_device_lacks_cache(dev) || !ash_cache_is_damaged(dev->cache) ||
 		    dev->cache->abandon == dev->incarnation)
 			continue;
 		c.sds = s->id;

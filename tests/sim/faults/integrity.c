@@ -203,7 +203,8 @@ static void salvage(const struct integrity *t, const struct damage_target *d)
 	cmd.accept_rollback = &accept;
 	if (t->c->w->failed)
 		return;
-	if (ash_cache_is_damaged(mdm_device(sim_mdm_state(t->c->mdm), damaged_device)->failure))
+	if (ash_device_cause(mdm_device(sim_mdm_state(t->c->mdm), damaged_device)) ==
+	    ASH_CAUSE_CACHE_DAMAGED)
 		caches_abandon_damage(d->sds);
 	else if (!sim_admin(t->c, &cmd, NULL))
 		return;

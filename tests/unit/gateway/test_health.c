@@ -12,7 +12,6 @@
 #include "common/base/pb.h"
 #include "common/health/alerts.h"
 #include "common/map/media.h"
-#include "common/map/remedies.h"
 #include "common/shared/chunk_pg.h"
 #include "gateway/console_api/pb_json.h"
 
@@ -188,22 +187,23 @@ static void the_next_step_agrees_with_the_reason(void **state)
 		bool damaged, accepted, needed;
 	} cases[] = {
 		{"DEVICE_ROLLED_BACK", "device:d2",
-		 ASH_START_ORIGINAL ", or " ASH_SEE_ACCEPT_ROLLBACK,
+		 "start the original server or disk, or see `ashlar device accept-rollback --help`",
 		 "Put the original disk back, or see `ashlar device accept-rollback --help`.",
 		 .damaged = false},
-		{"DEVICE_ROLLED_BACK", "device:d2", ASH_START_ORIGINAL ", or remove the device",
+		{"DEVICE_ROLLED_BACK", "device:d2",
+		 "start the original server or disk, or remove the device",
 		 "Put the original disk back, or remove the device and add its disk again.",
 		 .damaged = false},
-		{"DEVICE_ROLLED_BACK", "device:d2", ASH_SEE_ACCEPT_ROLLBACK,
+		{"DEVICE_ROLLED_BACK", "device:d2", "see `ashlar device accept-rollback --help`",
 		 "See `ashlar device accept-rollback --help`.", .damaged = false},
-		{"SDS_DOWN", "sds:sds1", ASH_IF_REINSTALLED,
+		{"SDS_DOWN", "sds:sds1", "if its server was reinstalled",
 		 "Readmit the reinstalled server with the command in its SDS's reason.",
 		 .damaged = false},
 		{"DEVICE_FAILED", "device:d2", "", "Replace the failed device.", .damaged = false},
-		{"DEVICE_FAILED", "device:d2", ASH_RUN_WIPEFS,
+		{"DEVICE_FAILED", "device:d2", "verify the path and run `wipefs",
 		 "Check which disk is at the device's path, and follow its reason.",
 		 .damaged = false},
-		{"DEVICE_FAILED", "device:d2", ASH_ATTACH_OWN_DISK,
+		{"DEVICE_FAILED", "device:d2", "device's disk exists, attach it",
 		 "Check which disk is at the device's path, and follow its reason.",
 		 .damaged = false},
 		{"DEVICE_FAILED", "device:d2", "",

@@ -94,7 +94,7 @@ static void a_failure_after_a_salvage_clears_the_caches_damage(void **state)
 	cache.error = ASH_CACHE_DAMAGED;
 	dev->cache = ash_pb_clone(&cache);
 	report_failure(&d);
-	assert_false(ash_cache_is_damaged(dev->cache->error));
+	assert_false(ash_cache_is_damaged(dev->cache));
 	desk_close(&d);
 }
 

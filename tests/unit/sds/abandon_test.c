@@ -29,9 +29,9 @@ static void only_an_order_for_this_incarnation_salvages(void **state)
 
 	device->cache.abandon = 2;
 	assert_true(dev_cache_lost_data(dev));
-	assert_null(dev_cache_try_salvage(dev));
+	assert_true(dev_cache_try_salvage(dev));
 	assert_true(dev->cache.salvages);
-	assert_non_null(dev_cache_try_salvage(dev)); /* once */
+	assert_false(dev_cache_try_salvage(dev)); /* once */
 	sds_dcache_forget(dev->cache.ssd);
 	side_free(x);
 }

@@ -269,6 +269,7 @@ void mdm_cache_take_back(struct mdm_state *st, Pb__Sds *sds, Pb__Cache *cache, c
 	mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHE_NOT_ADDED", PB__KIND__KIND_SDS, sds->name,
 		  "cache %llu (SDS \"%s\") was not added: %s", (unsigned long long)cache->id,
 		  sds->name, reason);
+	mdm_event_explain(st, ASH_CAUSE_OTHER, cache->id);
 	begin_removal(st, sds, cache, true);
 }
 

@@ -11,20 +11,21 @@
 void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c)
 {
 	if (!c->cache_lost || !dev->cache ||
-	    ash_cache_is_damaged(c->reason) == ash_cache_is_damaged(dev->cache->error) ||
+	    (mdm_failure_cause(c) == ASH_CAUSE_CACHE_DAMAGED) == ash_cache_is_damaged(dev->cache) ||
 	    !mdm_gate_enabled(st, ASH_GATE_CACHE_RECOVERY))
 		return;
-	mdm_set_string(&dev->failure, c->reason);
-	mdm_cache_failed(st, dev, c->reason);
+	mdm_device_set_failure(st, dev, c);
+	mdm_cache_failed(st, dev, mdm_failure_cause(c), c->reason);
 }
 
 void mdm_cache_forget_damage(struct mdm_state *st, Pb__Device *dev)
 {
-	if (!dev->cache || !ash_cache_is_damaged(dev->cache->error) ||
+	if (!dev->cache || !ash_cache_is_damaged(dev->cache) ||
 	    !mdm_gate_enabled(st, ASH_GATE_CACHE_VERSIONS))
 		return;
 	dev->cache->state = PB__CACHE_STATE__CACHE_PENDING;
 	mdm_set_string(&dev->cache->error, "");
+	dev->cache->cause = ASH_CAUSE_UNSTATED;
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 }
 
@@ -36,7 +37,7 @@ static struct ash_error check_device(const struct mdm_state *st, const Pb__Cache
 	if (!mdm_cache_serves(cache, dev))
 		return ash_error_invalid("device_ids", "device \"%s\" does not use cache %s",
 					 dev->name, cache->path);
-	if (!ash_device_lacks_cache(dev) || !ash_cache_is_damaged(dev->cache->error))
+	if (!ash_device_lacks_cache(dev) || !ash_cache_is_damaged(dev->cache))
 		return ash_error_make(ASH_E_STATE,
 				      "device \"%s\" has not failed for damage in cache %s, so "
 				      "there is nothing to abandon; see `ashlar status`",

@@ -91,6 +91,7 @@ void mdm_cache_order(struct mdm_state *st, Pb__Device *dev, Pb__CacheMode mode)
 	    dev->state != PB__DEVICE_STATE__DEVICE_FAILED) {
 		share->state = PB__CACHE_STATE__CACHE_PENDING;
 		mdm_set_string(&share->error, "");
+		share->cause = ASH_CAUSE_UNSTATED;
 	}
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 }
@@ -147,7 +148,8 @@ static bool failure_is_known(const struct mdm_state *st, const Pb__Device *dev)
 	return false;
 }
 
-void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error)
+void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, enum ash_cause cause,
+		      const char *error)
 {
 	Pb__DeviceCache *share = dev->cache;
 
@@ -160,5 +162,6 @@ void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error)
 			  share->path, mdm_name(st, PB__KIND__KIND_SDS, dev->sds), error);
 	share->state = PB__CACHE_STATE__CACHE_FAILED;
 	mdm_set_string(&share->error, error);
+	share->cause = mdm_stored_cause(st, cause);
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 }

@@ -161,6 +161,7 @@ static void take_path(struct mdm_state *st, const Pb__Device *dev, const char *p
 
 static void take_cache_state(struct mdm_state *st, Pb__Device *dev, const Pb__MediaReport *r)
 {
+	enum ash_cause cause = ash_cause_of(ASH_MESSAGE_FAILURE, r->cause, r->error);
 	Pb__DeviceCache *share = dev->cache;
 
 	if (has_new_path(share, r)) {
@@ -181,7 +182,7 @@ static void take_cache_state(struct mdm_state *st, Pb__Device *dev, const Pb__Me
 			mdm_cache_take_back(st, mdm_sds(st, dev->sds), cache, r->error);
 			return;
 		}
-		mdm_cache_failed(st, dev, r->error);
+		mdm_cache_failed(st, dev, cause, r->error);
 		return;
 	}
 	if (share->state == PB__CACHE_STATE__CACHE_FAILED)
@@ -190,6 +191,7 @@ static void take_cache_state(struct mdm_state *st, Pb__Device *dev, const Pb__Me
 			  share->path);
 	share->state = r->state;
 	mdm_set_string(&share->error, r->error);
+	share->cause = *r->error ? mdm_stored_cause(st, cause) : ASH_CAUSE_UNSTATED;
 	if (r->state == PB__CACHE_STATE__CACHE_RELEASED && !share->mode && !share->bound)
 		mdm_cache_detach(st, dev);
 }

@@ -53,14 +53,16 @@ static struct ash_error check_growth(const struct mdm_state *st, const Pb__Pool 
 
 	if (reserved + more <= pool->guarantee_iops)
 		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_CAPACITY,
-		"storage pool \"%s\" cannot guarantee %" PRIu64 " more IOPS: %" PRIu64
-		" of its budget of %" PRIu64
-		" are reserved; if its devices can deliver more, run `ashlar pool set %s --protection-domain %s --guarantee-iops %" PRIu64
-		"`",
-		pool->name, more, reserved, pool->guarantee_iops, pool->name,
-		mdm_name(st, KIND(DOMAIN), pool->domain), reserved + more);
+	return ash_error_because(
+		ASH_CAUSE_GUARANTEE_BUDGET,
+		ash_error_make(
+			ASH_E_CAPACITY,
+			"storage pool \"%s\" cannot guarantee %" PRIu64 " more IOPS: %" PRIu64
+			" of its budget of %" PRIu64
+			" are reserved; if its devices can deliver more, run `ashlar pool set %s --protection-domain %s --guarantee-iops %" PRIu64
+			"`",
+			pool->name, more, reserved, pool->guarantee_iops, pool->name,
+			mdm_name(st, KIND(DOMAIN), pool->domain), reserved + more));
 }
 
 /* @volumes: those that the change may affect, as they would be after it. */
@@ -132,10 +134,12 @@ static struct ash_error check_choice(const struct mdm_state *st, const Pb__Tenan
 
 	if (changes && ((was->class_id && !may_choose(st, tenant, was)) ||
 			(!vol->class_id && !may_choose(st, tenant, vol))))
-		return ash_error_for(
-			"class_id", ASH_E_DENIED,
-			"permission denied: only the operator can take volume \"%s\" out of its class",
-			was->name);
+		return ash_error_because(
+			ASH_CAUSE_FORBIDDEN,
+			ash_error_for(
+				"class_id", ASH_E_DENIED,
+				"permission denied: only the operator can take volume \"%s\" out of its class",
+				was->name));
 	if ((changes || joins) && !may_choose(st, tenant, vol))
 		return ash_error_for(
 			"class_id", ASH_E_QUOTA,

@@ -229,10 +229,12 @@ static void advance(struct mdm_state *st, Pb__Drill *d, Pb__DrillState to)
 		d->state = to;
 }
 
-static void set_abort_reason(Pb__Drill *d, const char *reason)
+static void set_abort_reason(const struct mdm_state *st, Pb__Drill *d, const char *reason)
 {
-	if (!*d->abort_reason)
-		mdm_set_string(&d->abort_reason, reason);
+	if (*d->abort_reason)
+		return;
+	mdm_set_string(&d->abort_reason, reason);
+	d->abort_cause = mdm_stored_cause(st, ASH_CAUSE_OTHER);
 }
 
 /* The first abort ends the fault, and the drill watches the recovery. Another one stops that. */
@@ -240,7 +242,7 @@ static void abort_drill(struct mdm_state *st, Pb__Drill *d, const char *reason)
 {
 	bool again = *d->abort_reason;
 
-	set_abort_reason(d, *reason ? reason : "no reason given");
+	set_abort_reason(st, d, *reason ? reason : "no reason given");
 	if (d->state == STATE(OUTAGE) && d->spec->builtin)
 		advance(st, d, STATE(RECOVERING));
 	else if (d->state == STATE(OUTAGE) && !again)
@@ -257,7 +259,7 @@ void mdm_drills_recover(struct mdm_state *st)
 	const Pb__Drills *all = mdm_drills(st);
 
 	if (d) {
-		set_abort_reason(d, "the MDM was recovered or restored");
+		set_abort_reason(st, d, "the MDM was recovered or restored");
 		advance(st, d, STATE(ABORTED));
 	}
 	for (size_t i = 0; i < all->n_schedules; i++)
@@ -290,7 +292,7 @@ static uint64_t start(struct mdm_state *st, const Pb__CmdDrill *c)
 	char what[MDM_DRILL_TEXT_BYTES];
 
 	if (d) {
-		set_abort_reason(d, "another drill was started with --force");
+		set_abort_reason(st, d, "another drill was started with --force");
 		advance(st, d, STATE(ABORTED));
 	}
 	if (all->n_drills >= ASH_DRILL_REPORTS)
@@ -325,8 +327,10 @@ static void update(struct mdm_state *st, const Pb__Drill *measured)
 	next.spec = old->spec;
 	next.state = old->state;
 	next.started_unix_ms = old->started_unix_ms;
-	if (*old->abort_reason)
+	if (*old->abort_reason) {
 		next.abort_reason = old->abort_reason;
+		next.abort_cause = old->abort_cause;
+	}
 	all->drills[all->n_drills - 1] = ash_pb_clone(&next);
 	ash_pb_free(old);
 	advance(st, all->drills[all->n_drills - 1], measured->state);
@@ -351,9 +355,9 @@ static void finish(struct mdm_state *st, Pb__Drill *d, const Pb__CmdDrill *c)
 	}
 	if (!ash_drill_is_running(d))
 		return;
-	set_abort_reason(d, c->reason);
+	set_abort_reason(st, d, c->reason);
 	if (d->spec->builtin && d->state != STATE(VERIFYING))
-		set_abort_reason(d, "its CLI has ended it early");
+		set_abort_reason(st, d, "its CLI has ended it early");
 	advance(st, d, STATE(PASSED));
 }
 

@@ -32,10 +32,12 @@ struct ash_error mdm_check_replaceable(const struct mdm_state *st, const Pb__Vol
 		err = mdm_check_writable(st, vol);
 	if (ash_failed(&err) || !m)
 		return err;
-	return ash_error_make(
-		ASH_E_IN_USE,
-		"volume \"%s\" is mapped to SDC \"%s\"; unmap it before replacing its contents",
-		vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
+	return ash_error_because(
+		ASH_CAUSE_VOLUME_MAPPED,
+		ash_error_make(
+			ASH_E_IN_USE,
+			"volume \"%s\" is mapped to SDC \"%s\"; unmap it before replacing its contents",
+			vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc)));
 }
 
 /* A transfer's other snapshots, those of its sources, are read-only. */

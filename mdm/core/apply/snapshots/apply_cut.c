@@ -169,10 +169,13 @@ static struct ash_error check_depth(const struct mdm_state *st, const Pb__Volume
 	}
 	if (depth >= MDM_VTREE_DEPTH_MAX && !temporary &&
 	    depth >= MDM_VTREE_DEPTH_MAX + temporary_volumes(st, vol->vtree))
-		return ash_error_make(
-			ASH_E_CAPACITY,
-			"volume \"%s\" has reached the snapshot limit of %d layers; %s", vol->name,
-			MDM_VTREE_DEPTH_MAX, depth_advice(st, vol->vtree, counts_merging));
+		return ash_error_because(
+			ASH_CAUSE_SNAPSHOT_LIMIT,
+			ash_error_make(
+				ASH_E_CAPACITY,
+				"volume \"%s\" has reached the snapshot limit of %d layers; %s",
+				vol->name, MDM_VTREE_DEPTH_MAX,
+				depth_advice(st, vol->vtree, counts_merging)));
 	if (chain >= MDM_VTREE_CHAIN_MAX)
 		return ash_error_make(
 			ASH_E_STATE,

@@ -39,10 +39,12 @@ struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volu
 		count += !other->owner;
 	if (count <= MDM_VTREE_VOLUMES_MAX)
 		return ash_error_ok();
-	return ash_error_make(ASH_E_CAPACITY,
-			      "volume \"%s\" has reached the snapshot limit of %d volumes in one "
-			      "vtree; delete some, or start a new vtree with `ashlar volume copy`",
-			      vol->name, MDM_VTREE_VOLUMES_MAX);
+	return ash_error_because(
+		ASH_CAUSE_SNAPSHOT_LIMIT,
+		ash_error_make(ASH_E_CAPACITY,
+			       "volume \"%s\" has reached the snapshot limit of %d volumes in one "
+			       "vtree; delete some, or start a new vtree with `ashlar volume copy`",
+			       vol->name, MDM_VTREE_VOLUMES_MAX));
 }
 
 static struct ash_error check_labels(const struct mdm_state *st, const char *name,
@@ -273,10 +275,12 @@ static struct ash_error check_detached(const struct mdm_state *st, const Pb__Vol
 	struct ash_error err = check_fenced(st, vol);
 
 	if (m)
-		return ash_error_make(
-			ASH_E_IN_USE,
-			"volume \"%s\" is mapped to SDC \"%s\"; unmap it before reverting it",
-			vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
+		return ash_error_because(
+			ASH_CAUSE_VOLUME_MAPPED,
+			ash_error_make(
+				ASH_E_IN_USE,
+				"volume \"%s\" is mapped to SDC \"%s\"; unmap it before reverting it",
+				vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc)));
 	if (!ash_failed(&err) && mdm_cut_of(st, vol->id))
 		return ash_error_make(ASH_E_STATE,
 				      "a snapshot of volume \"%s\" is in progress; try again",
@@ -417,10 +421,12 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		return ash_error_invalid("secure_s", "\"%s\" is replicated and cannot be secured",
 					 vol->name);
 	if (writer && (c->secure_s || c->read_only == PB__TOGGLE__TOGGLE_ON))
-		return ash_error_make(
-			ASH_E_IN_USE,
-			"volume \"%s\" is mapped writable to SDC \"%s\"; unmap it first", vol->name,
-			mdm_name(st, PB__KIND__KIND_SDC, writer->sdc));
+		return ash_error_because(
+			ASH_CAUSE_VOLUME_MAPPED,
+			ash_error_make(
+				ASH_E_IN_USE,
+				"volume \"%s\" is mapped writable to SDC \"%s\"; unmap it first",
+				vol->name, mdm_name(st, PB__KIND__KIND_SDC, writer->sdc)));
 	return check_duration(c->secure_s);
 }
 

@@ -122,9 +122,11 @@ static struct ash_error check_source(const struct mdm_state *st, const Pb__CmdSn
 				     mdm_name(st, PB__KIND__KIND_SNAPSHOT_POLICY,
 					      vol->policy ? vol->policy : vol->source_policy));
 	if (count_sources(st, policy->id) >= MDM_GROUP_MAX)
-		return ash_error_make(ASH_E_CAPACITY,
-				      "snapshot policy \"%s\" has reached the limit of %d volumes",
-				      policy->name, MDM_GROUP_MAX);
+		return ash_error_because(
+			ASH_CAUSE_COUNT_LIMIT,
+			ash_error_make(ASH_E_CAPACITY,
+				       "snapshot policy \"%s\" has reached the limit of %d volumes",
+				       policy->name, MDM_GROUP_MAX));
 	return ash_error_ok();
 }
 

@@ -104,8 +104,10 @@ static struct ash_error check_create(const struct mdm_state *st, const Pb__CmdHo
 	    c->protocol != PB__TARGET_PROTOCOL__TARGET_NVME_TCP)
 		return ash_error_invalid("protocol", "unknown protocol %d", c->protocol);
 	if (mdm_targets(st)->n_groups >= MDM_HOST_GROUPS_MAX)
-		return ash_error_make(ASH_E_CAPACITY, "a system has at most %d host groups",
-				      MDM_HOST_GROUPS_MAX);
+		return ash_error_because(ASH_CAUSE_COUNT_LIMIT,
+					 ash_error_make(ASH_E_CAPACITY,
+							"a system has at most %d host groups",
+							MDM_HOST_GROUPS_MAX));
 	if (!ash_failed(&err))
 		err = check_portals(st, c);
 	target.protocol = c->protocol;

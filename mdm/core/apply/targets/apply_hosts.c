@@ -141,13 +141,17 @@ struct ash_error mdm_check_hosts(const struct mdm_state *st, const Pb__Publicati
 				initiator->name);
 	}
 	if (count > MDM_INITIATORS_MAX)
-		return ash_error_make(ASH_E_CAPACITY, "a %s can have at most %d initiators",
-				      target ? mdm_target_noun(target) : "volume",
-				      MDM_INITIATORS_MAX);
+		return ash_error_because(ASH_CAUSE_COUNT_LIMIT,
+					 ash_error_make(ASH_E_CAPACITY,
+							"a %s can have at most %d initiators",
+							target ? mdm_target_noun(target) : "volume",
+							MDM_INITIATORS_MAX));
 	if (pb__targets__get_packed_size(mdm_targets(st)) > MDM_TARGETS_BYTES)
-		return ash_error_make(ASH_E_CAPACITY,
-				      "the initiator lists of all targets have reached %u MiB",
-				      MDM_TARGETS_BYTES >> 20);
+		return ash_error_because(
+			ASH_CAUSE_COUNT_LIMIT,
+			ash_error_make(ASH_E_CAPACITY,
+				       "the initiator lists of all targets have reached %u MiB",
+				       MDM_TARGETS_BYTES >> 20));
 	return check_portals(st, target, hosts);
 }
 

@@ -101,8 +101,10 @@ static struct ash_error check_new(const struct mdm_state *st, const Pb__CmdPubli
 	struct ash_error err;
 
 	if (mdm_targets(st)->n_publications >= MDM_PUBLICATIONS_MAX)
-		return ash_error_make(ASH_E_CAPACITY, "at most %d volumes can be published",
-				      MDM_PUBLICATIONS_MAX);
+		return ash_error_because(ASH_CAUSE_COUNT_LIMIT,
+					 ash_error_make(ASH_E_CAPACITY,
+							"at most %d volumes can be published",
+							MDM_PUBLICATIONS_MAX));
 	if (m)
 		return ash_error_make(ASH_E_IN_USE,
 				      "volume \"%s\" is mapped to SDC \"%s\"; run `ashlar volume "

@@ -109,8 +109,10 @@ static struct ash_error check_initiators(const struct mdm_state *st, const struc
 	if (!st->table[KIND(TENANT)].count)
 		return ash_error_ok();
 	if (count > MDM_INITIATORS_MAX)
-		return ash_error_make(ASH_E_CAPACITY, "a target can have at most %d initiators",
-				      MDM_INITIATORS_MAX);
+		return ash_error_because(ASH_CAUSE_COUNT_LIMIT,
+					 ash_error_make(ASH_E_CAPACITY,
+							"a target can have at most %d initiators",
+							MDM_INITIATORS_MAX));
 	MDM_EACH_TARGET(st, other) {
 		const char *name = tenant_of_target(st, draft, other->volume) != tenant
 					   ? shared_name(other, initiators, count)

@@ -185,9 +185,11 @@ static struct ash_error check_client(const struct mdm_state *st, uint64_t tenant
 
 	if (ash_failed(&err) || sdc->common || sdc->tenant_id)
 		return err;
-	return ash_error_for("sdc", ASH_E_DENIED,
-			     "permission denied: only the operator can map volumes to SDC \"%s\"",
-			     sdc->name);
+	return ash_error_because(
+		ASH_CAUSE_FORBIDDEN,
+		ash_error_for("sdc", ASH_E_DENIED,
+			      "permission denied: only the operator can map volumes to SDC \"%s\"",
+			      sdc->name));
 }
 
 static struct ash_error check_group(const struct mdm_state *st, uint64_t tenant, uint64_t id)
@@ -202,9 +204,12 @@ static struct ash_error check_group(const struct mdm_state *st, uint64_t tenant,
 			"group", ASH_E_NOT_FOUND,
 			"there is no consistency group %llu; see `ashlar snapshot list`",
 			(unsigned long long)id);
-	return foreign ? ash_error_for("group", ASH_E_DENIED,
-				       "permission denied: the operator made this consistency "
-				       "group; delete its snapshots one by one")
+	return foreign ? ash_error_because(
+				 ASH_CAUSE_FORBIDDEN,
+				 ash_error_for(
+					 "group", ASH_E_DENIED,
+					 "permission denied: the operator made this consistency "
+					 "group; delete its snapshots one by one"))
 		       : ash_error_ok();
 }
 
@@ -240,7 +245,10 @@ static struct ash_error check_ids(const struct mdm_state *st, uint64_t tenant,
 	struct ash_error err = ash_error_ok();
 
 	if (!rule)
-		return ash_error_make(ASH_E_DENIED, "permission denied: this is for the operator");
+		return ash_error_because(
+			ASH_CAUSE_FORBIDDEN,
+			ash_error_make(ASH_E_DENIED,
+				       "permission denied: this is for the operator"));
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		struct ash_field f = {(void *)m, &m->descriptor->fields[i]};
 		int referent = referent_of(rule, f.type->name);
@@ -289,7 +297,9 @@ struct ash_error mdm_check_tenant_ids(const struct mdm_state *st, const Pb__Comm
 		return ash_error_ok();
 	err = check_ids(st, cmd->tenant_id, &cmd->domain_add->base);
 	what = ash_failed(&err) ? NULL : reserved_change(st, cmd);
-	return what ? ash_error_make(ASH_E_DENIED, "permission denied: only the operator can %s",
-				     what)
+	return what ? ash_error_because(
+			      ASH_CAUSE_FORBIDDEN,
+			      ash_error_make(ASH_E_DENIED,
+					     "permission denied: only the operator can %s", what))
 		    : err;
 }

@@ -131,7 +131,8 @@ Pb__AgentStatus *agent_status(struct mdm_service *svc, const Pb__Agent *agent)
 		s.version = link->version;
 		s.inventory = link->inventory;
 		failure = server_health_check_services(svc, agent);
-		s.problem = host_roles_problem(svc, agent)
+		s.cause = ASH_CAUSE_OTHER;
+		s.problem = host_roles_problem(svc, agent, &s.failed_roles)
 				    ?: *link->problem ? link->problem
 						      : failure.message;
 	}
@@ -223,12 +224,15 @@ static struct ash_error find_problem(struct mdm_service *svc, const Pb__Agent *a
 {
 	const struct agent_link *link = agent_link(svc, agent);
 	struct ash_error err;
+	const char *setup;
+	uint32_t roles;
 
 	if (*link->problem || (link->inventory && *link->inventory->error))
 		return ash_error_make(ASH_E_STATE, "%s",
 				      *link->problem ? link->problem : link->inventory->error);
-	if (host_roles_problem(svc, agent))
-		return ash_error_make(ASH_E_STATE, "%s", host_roles_problem(svc, agent));
+	setup = host_roles_problem(svc, agent, &roles);
+	if (setup)
+		return ash_error_make(ASH_E_STATE, "%s", setup);
 	err = server_health_check_services(svc, agent);
 	if (ash_failed(&err))
 		return err;

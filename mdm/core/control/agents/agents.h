@@ -126,7 +126,7 @@ bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRo
 /* Advances the pending optional daemons. True if it proposed a change. */
 bool host_roles_set_up(struct mdm_service *svc, const Pb__Agent *agent, uint64_t now);
 /* Why one of them has failed, or NULL; borrowed. */
-char *host_roles_problem(struct mdm_service *svc, const Pb__Agent *agent);
+char *host_roles_problem(struct mdm_service *svc, const Pb__Agent *agent, uint32_t *ret_roles);
 /* Forgets its failures, so that the next attempt starts at once. */
 void host_role_retry(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role);
 /* Fails if the host is known to lack a program that @host_role needs. */

@@ -27,7 +27,7 @@ static struct role_setup *setup_of(struct mdm_service *svc, const Pb__Agent *age
 
 static void note_problem(struct role_setup *s, const Pb__AgentDaemon *d, const char *why)
 {
-	snprintf(s->problem, sizeof(s->problem), ASH_AGENT_SETUP_FAILED "ashlar-%.16s: %.400s",
+	snprintf(s->problem, sizeof(s->problem), "cannot set up ashlar-%.16s: %.400s",
 		 ash_agent_role_name(d->role), why);
 }
 
@@ -123,14 +123,16 @@ bool host_roles_set_up(struct mdm_service *svc, const Pb__Agent *agent, uint64_t
 	return false;
 }
 
-char *host_roles_problem(struct mdm_service *svc, const Pb__Agent *agent)
+char *host_roles_problem(struct mdm_service *svc, const Pb__Agent *agent, uint32_t *ret_roles)
 {
 	for (size_t i = 0; i < agent->n_daemons; i++) {
 		const Pb__AgentDaemon *d = agent->daemons[i];
 		struct role_setup *s = is_being_set_up(d) ? setup_of(svc, agent, d) : NULL;
 
-		if (s && *s->problem)
-			return s->problem;
+		if (!s || !*s->problem)
+			continue;
+		*ret_roles = 1U << d->role;
+		return s->problem;
 	}
 	return NULL;
 }

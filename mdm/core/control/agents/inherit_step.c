@@ -5,6 +5,7 @@
 
 #include "common/base/address.h"
 #include "common/base/clean.h"
+#include "common/map/older_messages.h"
 #include "mdm/core/apply/caches/caches.h"
 #include "mdm/core/control/agents/operation_int.h"
 #include "mdm/core/state/addresses.h"
@@ -212,14 +213,11 @@ static struct step_verdict attach_to_moved(const struct step_context *x, const s
 /* Only the event has the reason why the SDS could not format it. */
 static struct step_verdict cache_refused(const struct step_context *x)
 {
-	char start[40];
-
-	snprintf(start, sizeof(start), "cache %" PRIu64 " (", x->step->result);
 	for (size_t i = x->st->events_count; i-- > 0;) {
 		const Pb__Event *event = x->st->events[i];
 
 		if (!strcmp(event->code, "CACHE_NOT_ADDED") &&
-		    !strncmp(event->message, start, strlen(start)))
+		    ash_event_subject(event) == x->step->result)
 			return VERDICT(REFUSE, "%s", event->message);
 	}
 	return VERDICT(REFUSE, "the cache was removed meanwhile");

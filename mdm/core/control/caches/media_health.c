@@ -207,7 +207,7 @@ static void report_cache(const struct mdm_service *svc, const Pb__Sds *sds, cons
 			add_affected(&worn, dev);
 			errors += stats->ssd_cache->errors;
 		}
-		if (ash_device_lacks_cache(dev) && ash_cache_is_damaged(dev->cache->error))
+		if (ash_device_lacks_cache(dev) && ash_cache_is_damaged(dev->cache))
 			report_damaged(svc->st, sds, cache, dev, q);
 		else if (ash_device_lacks_cache(dev))
 			add_affected(&lost, dev);

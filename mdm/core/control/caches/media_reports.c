@@ -30,6 +30,8 @@ static void propose(struct mdm_service *svc, const Pb__Device *dev, const Pb__Me
 	report.device = dev->id;
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_CACHE_RECOVERY))
 		report.path = (char *)protobuf_c_empty_string;
+	if (!mdm_gate_enabled(svc->st, ASH_GATE_CAUSES))
+		report.cause = ASH_CAUSE_UNSTATED;
 	cmd.c_case = PB__COMMAND__C_MEDIA_REPORT;
 	cmd.media_report = &report;
 	err = mdm_check(svc->st, &cmd);

@@ -79,8 +79,10 @@ struct drill_run *drill_current(struct mdm_service *svc)
 	if (!r)
 		r = drills_of(svc)->run = run_load(svc, stored);
 	r->d->state = MAX(r->d->state, stored->state);
-	if (*stored->abort_reason)
+	if (*stored->abort_reason) {
 		mdm_set_string(&r->d->abort_reason, stored->abort_reason);
+		r->d->abort_cause = stored->abort_cause;
+	}
 	return r;
 }
 
@@ -124,6 +126,7 @@ static void abort_because(struct drill_run *r, const char *prefix, const char *w
 	char text[MDM_DRILL_TEXT_BYTES + 40];
 
 	snprintf(text, sizeof(text), "%s%s", prefix, why);
+	ash_reword(text);
 	if (!*r->d->abort_reason) {
 		mdm_set_string(&r->d->abort_reason, text);
 		r->unsaved = true;
@@ -464,6 +467,8 @@ static bool supervise(struct mdm_service *svc, struct drill_run *r)
 	if (drill_find_obstacle(svc, r, why) && r->d->state <= STATE(OUTAGE)) {
 		abort_because(r, "", why);
 	} else if (drill_find_failure(svc, r, why)) {
+		if (!*r->d->abort_reason)
+			r->d->abort_cause = mdm_stored_cause(svc->st, ASH_CAUSE_REAL_FAILURE);
 		abort_because(r, MDM_DRILL_FAILURE, why);
 		return true;
 	}

@@ -264,7 +264,9 @@ struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__Repli
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!ledger_receiving_room(svc, g, pool->id))
-			return ash_error_make(ASH_E_CAPACITY, ASH_TARGET_FULL_TEXT);
+			return ash_error_because(
+				ASH_CAUSE_TARGET_FULL,
+				ash_error_make(ASH_E_CAPACITY, ASH_TARGET_FULL_TEXT));
 	return ash_error_ok();
 }
 

@@ -40,14 +40,13 @@ static const Pb__GroupReport *group_report(struct mdm_service *svc, const Pb__Re
 }
 
 /* @text: a daemon's error, which may quote the other cluster. */
-static struct ash_error reported_error(const Pb__ReplicationGroup *g, const char *text,
-				       bool by_peer)
+static struct ash_error reported_error(const Pb__ReplicationGroup *g, uint32_t cause,
+				       const char *text, bool by_peer)
 {
 	size_t quote = strlen(ASH_PEER_REPORTS_TEXT);
 	bool is_own = by_peer && !strncmp(text, ASH_PEER_REPORTS_TEXT, quote);
-	bool can_keep_fewer =
-		g->keep > 1 &&
-		strstr(text, ash_error_make(ASH_E_CAPACITY, ASH_TARGET_FULL_TEXT).message);
+	bool can_keep_fewer = g->keep > 1 &&
+			      ash_cause_of(ASH_MESSAGE_ERROR, cause, text) == ASH_CAUSE_TARGET_FULL;
 
 	return ash_error_make(
 		ASH_E_STATE, "%s%s%s", by_peer && !is_own ? ASH_PEER_REPORTS_TEXT : "",
@@ -111,9 +110,9 @@ struct ash_error replication_obstacle(struct mdm_service *svc, const Pb__Replica
 			"replication resume %s`",
 			peer, g->name);
 	if (own && *own->error)
-		return reported_error(g, own->error, false);
+		return reported_error(g, own->cause, own->error, false);
 	if (view && *view->error && (!ash_group_is_source(g) || view->diverged))
-		return reported_error(g, view->error, true);
+		return reported_error(g, view->cause, view->error, true);
 	return ash_error_ok();
 }
 

@@ -238,9 +238,11 @@ void admin_operation_prepare(struct svc_call *call)
 	mdm_set_string(&c->actor, access_actor(&call->principal, actor));
 	call->give_up = svc_give_up;
 	if (!may_control(call)) {
-		struct ash_error err = ash_error_make(
-			ASH_E_DENIED, "permission denied: the replacement of a server is "
-				      "controlled by the role SuperUser");
+		struct ash_error err = ash_error_because(
+			ASH_CAUSE_FORBIDDEN,
+			ash_error_make(ASH_E_DENIED,
+				       "permission denied: the replacement of a server is "
+				       "controlled by the role SuperUser"));
 
 		audit_local(call->svc, &call->principal, "operation", true, err.message);
 		svc_call_error(call, &err);

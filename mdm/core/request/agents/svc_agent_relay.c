@@ -322,9 +322,11 @@ void admin_device_add_applied(struct svc_call *call)
 
 	warn_of_disk(call, &f, note, sizeof(note));
 	used = strlen(note);
-	if (sds && !sds->up && call->cmd->c_case == PB__COMMAND__C_DEVICE_ADD)
+	if (sds && !sds->up && call->cmd->c_case == PB__COMMAND__C_DEVICE_ADD) {
 		snprintf(note + used, sizeof(note) - used,
 			 "%sSDS \"%s\" is not up; the device is formatted when it is",
 			 used ? "; " : "", sds->name);
+		call->note_cause = ASH_CAUSE_SDS_NOT_UP;
+	}
 	svc_admin_answer(call, note);
 }

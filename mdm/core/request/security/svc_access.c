@@ -45,10 +45,12 @@ static void send_own_map(struct mdm_session *s, const Pb__Request *req)
 	Pb__Reply reply = PB__REPLY__INIT;
 
 	if (!sdc) {
-		struct ash_error err = ash_error_make(
-			ASH_E_DENIED,
-			"permission denied: the credentials are not those of a user or a known SDC; "
-			"run `ashlar login`, or have it added with `ashlar sdc add`");
+		struct ash_error err = ash_error_because(
+			ASH_CAUSE_FORBIDDEN,
+			ash_error_make(
+				ASH_E_DENIED,
+				"permission denied: the credentials are not those of a user or a known SDC; "
+				"run `ashlar login`, or have it added with `ashlar sdc add`"));
 
 		svc_reply_error(s, req->id, &err);
 		return;

@@ -83,16 +83,22 @@ static bool echoes_input(const struct ash_error *err)
 	return err->code == ASH_E_NOT_FOUND || !strcmp(err->field, "name");
 }
 
+static bool may_quote_capacity(const struct ash_error *err)
+{
+	return err->code == ASH_E_CAPACITY && err->cause != ASH_CAUSE_SNAPSHOT_LIMIT &&
+	       err->cause != ASH_CAUSE_COUNT_LIMIT;
+}
+
 struct ash_error svc_tenant_error(const struct svc_call *call, const struct ash_error *err)
 {
 	struct ash_error shown;
 
 	if (!call->principal.tenant || echoes_input(err))
 		return *err;
-	if (err->code == ASH_E_CAPACITY && strstr(err->message, "cannot guarantee"))
+	if (err->cause == ASH_CAUSE_GUARANTEE_BUDGET)
 		shown = ash_error_for(err->field, err->code,
 				      "the pool cannot guarantee more IOPS; ask the operator");
-	else if (err->code == ASH_E_CAPACITY && strstr(err->message, "pool"))
+	else if (may_quote_capacity(err))
 		shown = ash_error_for(err->field, err->code,
 				      "the pool has no room for this; ask the operator");
 	else if (quotes_hidden(call, err->message))
@@ -102,14 +108,14 @@ struct ash_error svc_tenant_error(const struct svc_call *call, const struct ash_
 	else
 		return *err;
 	audit_local(call->svc, &call->principal, "refusal", true, err->message);
-	return shown;
+	return ash_error_because(err->cause, shown);
 }
 
 const char *svc_tenant_note(const struct svc_call *call, const char *note)
 {
 	if (!call->principal.tenant)
 		return note;
-	if (!strncmp(note, "pending:", strlen("pending:")))
+	if (call->note_cause == ASH_CAUSE_FENCE_PENDING)
 		return "pending: the cluster";
 	return quotes_hidden(call, note) ? "the change has not taken full effect yet" : note;
 }

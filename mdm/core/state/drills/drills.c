@@ -84,7 +84,8 @@ bool mdm_drill_hits_sds(const Pb__Drill *d, uint64_t sds)
 
 bool mdm_drill_met_failure(const Pb__Drill *d)
 {
-	return !strncmp(d->abort_reason, MDM_DRILL_FAILURE, strlen(MDM_DRILL_FAILURE));
+	return ash_cause_of(ASH_MESSAGE_ABORT, d->abort_cause, d->abort_reason) ==
+	       ASH_CAUSE_REAL_FAILURE;
 }
 
 static bool is_one_of(const char *code, const char *codes)

@@ -264,6 +264,29 @@ static void a_primary_waits_for_the_map_of_a_resize(void **state)
 	expect_no_write(p, ASH_ST_BEHIND);
 }
 
+/* A refusal would end the client's open. */
+static void a_primary_waits_for_the_map_of_a_new_mapping(void **state)
+{
+	struct pair *p = *state;
+
+	p->client.sender.id++;
+	expect_no_write(p, ASH_ST_NOT_MAPPED);
+	p->request.h.mark = ash_map_version(p->x->s.map) + 1;
+	session_message(&p->client.ses, &p->request);
+	assert_int_equal(pair_answer(p), ASH_ST_BEHIND);
+}
+
+static void a_write_is_durable_while_another_client_does_not_know_of_the_sharing(void **state)
+{
+	struct pair *p = *state;
+
+	assert_false(p->sent[p->sent_count - 1].flags & ASH_F_FUA);
+	((struct ash_map_volume *)ash_map_volume_by_node(p->x->s.map, NODE))->unaware_sdc =
+		p->client.sender.id + 1;
+	assert_int_equal(write_block(p), ASH_ST_OK);
+	assert_true(p->sent[p->sent_count - 1].flags & ASH_F_FUA);
+}
+
 static void a_read_only_mapping_takes_no_write(void **state)
 {
 	remap(*state, EPOCH, true);
@@ -550,6 +573,8 @@ int main(void)
 		TEST(a_new_primary_waits_for_the_map_of_its_row),
 		TEST(a_primary_waits_until_it_knows_where_its_replicas_are),
 		TEST(a_primary_waits_for_the_map_of_a_resize),
+		TEST(a_primary_waits_for_the_map_of_a_new_mapping),
+		TEST(a_write_is_durable_while_another_client_does_not_know_of_the_sharing),
 		TEST(a_read_only_mapping_takes_no_write),
 		TEST(a_closing_session_begins_nothing),
 		TEST(a_flush_waits_for_the_rows_that_its_client_knows),

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/side.h"
 
 #define THEIRS 77u   /* their mark */
@@ -321,7 +322,7 @@ static void a_copy_believes_its_primary_of_the_same_generation(void **state)
 	side_free(x);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(marks_go_when_all_is_on_every_copy),
@@ -335,5 +336,7 @@ int main(void)
 		cmocka_unit_test(a_copy_believes_its_primary_of_the_same_generation),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,18 +38,31 @@ static char *read_tail(int fd)
 	return text;
 }
 
-/* The fatal error, else the last line. With --json, restic 0.18 wraps that in an object. */
+static const char *line_before(const char *text, const char *end)
+{
+	while (end > text && end[-1] == '\n')
+		end--;
+	while (end > text && end[-1] != '\n')
+		end--;
+	return end;
+}
+
+/* An error that restic does not expect is followed by a stack trace, with indented file names. */
+static const char *last_message(const char *errors)
+{
+	const char *file = strstr(errors, "\n\t");
+
+	return line_before(errors, file ? line_before(errors, file) : errors + strlen(errors));
+}
+
+/* The fatal error, else the last message. With --json, restic 0.18 wraps that in an object. */
 static struct ash_error last_error(const struct ash_repository *r, const char *errors)
 {
-	const char *start = errors + strlen(errors);
+	const char *start = last_message(errors);
 	ash_auto_free char *text = NULL;
 	json_auto_t *object = NULL;
 	bool damaged_lock;
 
-	while (start > errors && start[-1] == '\n')
-		start--;
-	while (start > errors && start[-1] != '\n')
-		start--;
 	object = json_loads(start, 0, NULL);
 	if (*ash_text_at(object, "message"))
 		start = errors = ash_text_at(object, "message");
@@ -129,6 +142,7 @@ static void note_retry(struct ash_restic *p, const struct ash_error *last)
 	if (means_full(last->message)) {
 		r->full = true;
 		p->stopped = *last;
+		ash_error_wrap(&p->stopped, "the storage is full: ");
 	} else if (r->work_dir && ash_repository_secrets_changed(r)) {
 		p->stopped =
 			ash_error_make(ASH_E_STATE, "the repository's secrets file has changed");

@@ -164,7 +164,7 @@ static void begin_attempt(struct mdm_service *svc, struct cut_job *job)
 	if (!ash_failed(&job->err))
 		job->err = ledger_admit(svc, job->cmd);
 	if (!ash_failed(&job->err))
-		job->err = ledger_confirm(svc, job->cmd, (uintptr_t)job);
+		job->err = ledger_confirm(svc, job->cmd, job->request);
 	if (ash_failed(&job->err)) {
 		job->finished = job->err.code != ASH_E_STATE;
 		return;

@@ -503,7 +503,7 @@ void drills_alone(struct drills *x)
 		return;
 	if (d->state != PB__DRILL_STATE__DRILL_PASSED && !drills_may_meet_damage(c) &&
 	    c->w->n.nospace_seen + c->w->n.short_io_timeout == refusals &&
-	    !(!d->n_problems && strstr(d->abort_reason, "nearly full") &&
+	    !(!d->n_problems && strcasestr(d->abort_reason, "nearly full") &&
 	      x->filling_ns >= asked_ns))
 		sim_fail(c->w, "drill", "an undisturbed drill has %s: %s",
 			 ash_drill_state_name(d->state),

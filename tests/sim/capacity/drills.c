@@ -207,7 +207,7 @@ static void check_outcome(struct filling *f, uint64_t refused)
 		sim_fail(k->w, "drill", "a drill has passed although a write failed");
 	else if (!refused && !(f->timed_out && k->c->sdc[0].short_timeout) &&
 		 d->state != MDM_DRILL_STATE(PASSED) &&
-		 (d->n_problems || !strstr(d->abort_reason, "storage pool")))
+		 (d->n_problems || !strcasestr(d->abort_reason, "storage pool")))
 		sim_fail(k->w, "drill", "an undisturbed drill has %s: %s",
 			 ash_drill_state_name(d->state),
 			 d->n_problems ? d->problems[0] : d->abort_reason);

@@ -71,7 +71,7 @@ static void expect_admitted(struct capacity *k, struct answer a)
 /* The message gives the shortfall as two sizes: what is needed, and what is there. */
 static void expect_refused(struct capacity *k, struct answer a, const char *what)
 {
-	const char *size = strstr(a.text, "iB");
+	const char *size = strcasestr(a.text, "iB");
 
 	if (a.code != ASH_E_CAPACITY || !size || !strchr(size + 2, 'B'))
 		sim_fail(k->w, PROMISE_FIT, "%s does not fit, but gets code %d: %s", what, a.code,

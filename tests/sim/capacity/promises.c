@@ -170,9 +170,10 @@ uint32_t capacity_advised_spare(struct capacity *k, uint64_t pool)
 		return needed > pb->spare_pct ? needed : 0;
 	}
 	for (size_t i = 0; i < s->n_warnings; i++)
-		if (strstr(s->warnings[i], "is below the largest ") ||
-		    strstr(s->warnings[i], "may not fit into the spare"))
-			return (uint32_t)strtoul(strstr(s->warnings[i], "--spare ") + 8, NULL, 10);
+		if (strcasestr(s->warnings[i], "is below the largest ") ||
+		    strcasestr(s->warnings[i], "may not fit into the spare"))
+			return (uint32_t)strtoul(strcasestr(s->warnings[i], "--spare ") + 8, NULL,
+						 10);
 	return 0;
 }
 
@@ -283,7 +284,7 @@ static bool has_reason(const struct capacity *k, const char *code, const Pb__Poo
 {
 	for (size_t i = 0; i < k->status->n_reasons; i++)
 		if (!strcmp(k->status->reason_details[i]->code, code) &&
-		    (!s || strstr(k->status->reasons[i], s->name)))
+		    (!s || strcasestr(k->status->reasons[i], s->name)))
 			return true;
 	return false;
 }
@@ -398,7 +399,7 @@ static bool is_full_of_shards(void *arg, const Pb__Device *dev)
 static bool status_says(const struct capacity *k, const char *text)
 {
 	for (size_t i = 0; i < k->status->n_reasons; i++)
-		if (strstr(k->status->reasons[i], text))
+		if (strcasestr(k->status->reasons[i], text))
 			return true;
 	return false;
 }

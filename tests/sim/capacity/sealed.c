@@ -138,7 +138,7 @@ static bool warns_of(struct capacity *k, const char *text)
 	const Pb__PoolStatus *s = capacity_status(k, k->c->pool[0]);
 
 	for (size_t i = 0; i < s->n_warnings; i++)
-		if (strstr(s->warnings[i], text))
+		if (strcasestr(s->warnings[i], text))
 			return true;
 	return false;
 }

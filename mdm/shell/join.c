@@ -19,16 +19,14 @@
 #include "common/base/name.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
+#include "mdm/core/request/request.h"
 #include "mdm/shell/shell_int.h"
 
 void shell_reply_error(struct shell_peer *p, uint64_t id, const struct ash_error *err)
 {
 	Pb__Reply reply = PB__REPLY__INIT;
-	Pb__Error e = PB__ERROR__INIT;
+	Pb__Error e = mdm_error_pb(err);
 
-	e.code = err->code;
-	e.message = (char *)err->message;
-	e.field = (char *)err->field;
 	reply.id = id;
 	reply.error = &e;
 	ash_ctl_peer_reply(p->peer, &reply);

@@ -122,6 +122,7 @@ struct opening {
 	int result;
 	bool encrypted;
 	char message[ASH_ERROR_TEXT];
+	bool label_lost;
 	void (*done)(void *arg, int result, const struct sds_share *share);
 	void *arg;
 };
@@ -190,7 +191,6 @@ static void try_other_path(void *arg, const char *path)
 
 static int not_found(struct opening *o)
 {
-	bool damaged;
 	int fd;
 
 	if (!*o->path) {
@@ -201,11 +201,11 @@ static int not_found(struct opening *o)
 	fd = open(o->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	if (fd < 0)
 		return refuse(o, -errno, strerror(errno));
-	damaged = has_lost_label(o, fd);
+	o->label_lost = has_lost_label(o, fd);
 	close(fd);
-	return refuse(o, damaged ? -EUCLEAN : -ENODATA,
-		      damaged ? "its label is overwritten, so " ASH_CACHE_DAMAGED
-			      : "it does not have this cache's label");
+	return refuse(o, -ENODATA,
+		      o->label_lost ? "its label is overwritten, so " ASH_CACHE_DAMAGED
+				    : "it does not have this cache's label");
 }
 
 /*
@@ -316,8 +316,10 @@ static void drop(struct ash_aside *a)
 static void worked(struct ash_aside *a)
 {
 	struct opening *o = ash_container_of(a, struct opening, aside);
-	struct sds_share share = {
-		.path = o->path, .encrypted = o->encrypted, .message = o->message};
+	struct sds_share share = {.path = o->path,
+				  .encrypted = o->encrypted,
+				  .message = o->message,
+				  .label_lost = o->label_lost};
 	struct ash_error err = {0};
 	int result = o->result;
 

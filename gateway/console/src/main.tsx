@@ -210,7 +210,7 @@ function App() {
       {signedOut && <Form prompt={SIGN_IN} />}
       {!error && <p role="status">Connecting…</p>}
       {!signedOut && <Alert message={error?.message} />}
-      {error?.message.includes("MDM leader") && <QuorumAdvice />}
+      {error?.status === 503 && <QuorumAdvice />}
       {temporaryPassword && <Form prompt={CHANGE_PASSWORD} />}
       {temporaryPassword && <button onClick={signOut}>Sign out</button>}
     </main>

@@ -194,7 +194,5 @@ void mdm_reactors_release_ports(struct mdm_state *st);
 /* apply_device.c. Where no PG needs them, its replicas count as never in sync: no witnesses. */
 void mdm_device_distrust(struct mdm_state *st, const Pb__Device *dev);
 enum ash_cause mdm_failure_cause(const Pb__CmdDeviceFailed *c);
-/* Records the text and the cause. The caller touches @dev. */
-void mdm_device_set_failure(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c);
 
 #endif

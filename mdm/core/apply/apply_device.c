@@ -434,7 +434,7 @@ enum ash_cause mdm_failure_cause(const Pb__CmdDeviceFailed *c)
 	return ash_cause_of(ASH_MESSAGE_FAILURE, c->cause, c->reason);
 }
 
-void mdm_device_set_failure(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c)
+static void set_failure(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c)
 {
 	mdm_set_string(&dev->failure, *c->reason ? c->reason : "no reason given");
 	dev->cause = mdm_stored_cause(st, mdm_failure_cause(c));
@@ -446,7 +446,7 @@ static void note_refusal(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDev
 	if (ash_device_is_damaged(dev) ||
 	    !ash_damage_replaces_failure(mdm_gate_features(st), mdm_failure_cause(c)))
 		return;
-	mdm_device_set_failure(st, dev, c);
+	set_failure(st, dev, c);
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 	mdm_event(st, PB__SEVERITY__SEV_ERROR, "DEVICE_FAILED", PB__KIND__KIND_DEVICE, dev->name,
 		  "device \"%s\" (%s of SDS \"%s\") is refused: %s", dev->name, dev->path,
@@ -479,7 +479,7 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	if (c->out)
 		mdm_set_string(&dev->out, *c->reason ? c->reason : "no reason given");
 	if (mdm_gate_enabled(st, ASH_GATE_DEVICE_DETAILS)) {
-		mdm_device_set_failure(st, dev, c);
+		set_failure(st, dev, c);
 		dev->failed_unix_s = st->unix_ms / 1000;
 	}
 	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);

@@ -21,9 +21,8 @@ void svc_reply(struct mdm_session *s, uint64_t id, Pb__Reply *reply)
 		s->svc->port->reply(s->svc->port, s, reply);
 }
 
-void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error *err)
+Pb__Error mdm_error_pb(const struct ash_error *err)
 {
-	Pb__Reply reply = PB__REPLY__INIT;
 	Pb__Error e = PB__ERROR__INIT;
 
 	/* The gateway answers 403 by this cause, and older ones by the text. */
@@ -33,6 +32,14 @@ void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error 
 	e.message = (char *)err->message;
 	e.field = (char *)err->field;
 	e.cause = ash_cause_stated(err->cause);
+	return e;
+}
+
+void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error *err)
+{
+	Pb__Reply reply = PB__REPLY__INIT;
+	Pb__Error e = mdm_error_pb(err);
+
 	reply.error = &e;
 	if (s && err->code == ASH_E_NOT_LEADER && !s->svc->leader) {
 		svc_end_transfers(s->svc, s);

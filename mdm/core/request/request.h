@@ -47,6 +47,8 @@ void svc_calls_poll(struct mdm_service *svc, uint64_t now);
 void svc_calls_hear(struct mdm_service *svc);
 
 void svc_reply(struct mdm_session *s, uint64_t id, Pb__Reply *reply);
+/* Borrows the texts of @err. */
+Pb__Error mdm_error_pb(const struct ash_error *err);
 void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error *err);
 void svc_reply_ok(struct mdm_session *s, uint64_t id);
 

@@ -48,6 +48,7 @@ struct sds_share {
 	const char *path;      /* where the SSD was found; NULL: at the ordered path */
 	bool encrypted;
 	const char *message; /* after an error */
+	bool label_lost;     /* the error is that the SSD's label was overwritten */
 };
 
 /* The steps of background jobs (op/runner.h). */

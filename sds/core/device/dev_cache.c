@@ -208,13 +208,12 @@ static void recovered(void *arg, int result)
 		end_wait(dev, ASH_CAUSE_OTHER, result ? error_text(result) : NULL);
 }
 
-static void not_opened(struct sds_dev *dev, int result, const char *why)
+static void not_opened(struct sds_dev *dev, int result, const struct sds_share *share)
 {
 	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
 	struct sds_dev_cache *c = &dev->cache;
 	uint64_t now = sds_now(dev->s), patience_ns = result == -EBUSY ? BUSY_NS : 0;
-	/* The shell reports an SSD whose label is overwritten as -EUCLEAN. */
-	enum ash_cause cause = result == -EUCLEAN ? ASH_CAUSE_CACHE_DAMAGED : ASH_CAUSE_OTHER;
+	enum ash_cause cause = share->label_lost ? ASH_CAUSE_CACHE_DAMAGED : ASH_CAUSE_OTHER;
 
 	if (c->ready && !waits_for_bound_share(dev))
 		patience_ns = 0;
@@ -223,9 +222,9 @@ static void not_opened(struct sds_dev *dev, int result, const char *why)
 	if (now + RETRY_SOON_NS < c->since_ns + patience_ns)
 		c->retry_ns = now + RETRY_SOON_NS;
 	else if (c->ready)
-		end_wait(dev, cause, why);
+		end_wait(dev, cause, share->message);
 	else
-		give_up(dev, cause, why, now);
+		give_up(dev, cause, share->message, now);
 }
 
 static void attach(struct sds_dev *dev, const struct sds_share *share)
@@ -278,7 +277,7 @@ static void share_opened(void *arg, int result, const struct sds_share *share)
 	ash_list_remove(&request->link);
 	free(request);
 	if (dev && result)
-		not_opened(dev, result, share->message);
+		not_opened(dev, result, share);
 	else if (dev)
 		attach(dev, share);
 	else if (!result)

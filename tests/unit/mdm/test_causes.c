@@ -82,6 +82,36 @@ static void no_cause_is_logged_or_stored_before_the_feature(void **state)
 	desk_close(&d);
 }
 
+static void no_cause_of_a_cache_is_logged_before_the_feature(void **state)
+{
+	Pb__MediaReport media = PB__MEDIA_REPORT__INIT;
+	unsigned reports = 0;
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	d.c.st->system->level = ash_gate_level_of(ASH_GATE_CAUSES) - 1;
+	media.detected = PB__MEDIA__MEDIA_HDD;
+	media.cause = ASH_CAUSE_CACHE_DAMAGED;
+	pb__device_stats__init(&desk_servers[0].stats);
+	desk_servers[0].stats.device = d.c.dev[0];
+	desk_servers[0].stats.incarnation = first_device(&d)->incarnation;
+	desk_servers[0].stats.media = &media;
+	d.hold = true;
+	desk_pass(&d, 250);
+	for (size_t i = 0; i < d.entries; i++) {
+		Pb__Command *cmd = pb__command__unpack(NULL, d.log[i].bytes, d.log[i].data);
+
+		if (cmd->c_case == PB__COMMAND__C_MEDIA_REPORT) {
+			assert_int_equal(cmd->media_report->cause, 0);
+			reports++;
+		}
+		ash_pb_free(cmd);
+	}
+	assert_int_not_equal(reports, 0);
+	desk_servers[0].stats = (Pb__DeviceStats){0};
+	desk_close(&d);
+}
+
 static void a_tenant_sees_no_capacity_whatever_the_wording(void **state)
 {
 	const struct ash_error space = ash_error_make(ASH_E_CAPACITY, "only 7 GiB are left");
@@ -166,6 +196,7 @@ int main(void)
 		cmocka_unit_test(a_stated_cause_overrides_the_text),
 		cmocka_unit_test(an_older_sds_is_translated_on_arrival),
 		cmocka_unit_test(no_cause_is_logged_or_stored_before_the_feature),
+		cmocka_unit_test(no_cause_of_a_cache_is_logged_before_the_feature),
 		cmocka_unit_test(a_tenant_sees_no_capacity_whatever_the_wording),
 		cmocka_unit_test(a_reason_names_its_pool),
 		cmocka_unit_test(released_texts_have_their_causes),

@@ -92,6 +92,7 @@ static void a_failure_after_a_salvage_clears_the_caches_damage(void **state)
 	dev = mdm_device(d.c.st, first_device(&d)->id);
 	cache.state = PB__CACHE_STATE__CACHE_FAILED;
 	cache.error = ASH_CACHE_DAMAGED;
+	cache.cause = ASH_CAUSE_CACHE_DAMAGED;
 	dev->cache = ash_pb_clone(&cache);
 	report_failure(&d);
 	assert_false(ash_cache_is_damaged(dev->cache));

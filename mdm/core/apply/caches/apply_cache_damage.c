@@ -14,7 +14,8 @@ void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdD
 	    (mdm_failure_cause(c) == ASH_CAUSE_CACHE_DAMAGED) == ash_cache_is_damaged(dev->cache) ||
 	    !mdm_gate_enabled(st, ASH_GATE_CACHE_RECOVERY))
 		return;
-	mdm_device_set_failure(st, dev, c);
+	mdm_set_string(&dev->failure, c->reason);
+	dev->cause = mdm_stored_cause(st, mdm_failure_cause(c));
 	mdm_cache_failed(st, dev, mdm_failure_cause(c), c->reason);
 }
 

@@ -307,6 +307,8 @@ static void gather(struct sds_group *group, struct letter *call)
 	struct letter **slot = &batch->call[call->member->reactor];
 	Pb__Request *all;
 
+	if (*slot && batch->kind == PB__REQUEST__R_HEARTBEAT)
+		group_keep_lists(call->request->heartbeat, (*slot)->request->heartbeat);
 	if (*slot)
 		answer(*slot, -ECANCELED, NULL);
 	else

@@ -186,3 +186,22 @@ void group_tally_emit(struct group_tally *tally, unsigned reactors, Pb__Heartbea
 		tally->io = NULL;
 	}
 }
+
+void group_keep_lists(Pb__Heartbeat *next, Pb__Heartbeat *dropped)
+{
+	for (size_t i = 0; i < next->n_devices; i++) {
+		Pb__DeviceStats *to = next->devices[i];
+
+		for (size_t k = 0; k < dropped->n_devices && !to->n_nodes; k++) {
+			Pb__DeviceStats *from = dropped->devices[k];
+			Pb__NodeUse **none = to->nodes;
+
+			if (from->device != to->device || from->incarnation != to->incarnation)
+				continue;
+			to->nodes = from->nodes;
+			to->n_nodes = from->n_nodes;
+			from->nodes = none;
+			from->n_nodes = 0;
+		}
+	}
+}

@@ -362,6 +362,8 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 					reply->heartbeat->registered);
 	if (result && s->cfg.reactors > 1)
 		list_soon(s); /* the hub may have dropped it */
+	if (result && result != -ECANCELED)
+		ash_htab_done(&s->control->listed_empty);
 	/* Any other lost list went with its session: the next one begins with another. */
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
@@ -471,7 +473,12 @@ static void put_nodes(struct sds_dev *dev, struct beat *b, const struct sds_stor
 		      bool slow)
 {
 	if (slow) {
+		size_t before = b->n_nodes;
+
 		sds_store_node_use(dev->store, put_node, b);
+		/* Tables take space without a node. The MDM would read that as "not listed". */
+		if (b->n_nodes == before && st->used)
+			put_node(b, 0, 0);
 		dev->listed = st->used;
 	} else if (used_moved(dev, st)) {
 		list_soon(dev->s);

@@ -74,10 +74,34 @@ static void a_roll_call_is_answered_only_by_all_reactors(void **state)
 	}
 }
 
+static void a_heartbeat_inherits_the_lists_of_the_one_that_it_replaces(void **state)
+{
+	Pb__NodeUse *older[1] = {0}, *newer[1] = {0};
+	Pb__DeviceStats was[3], is[3], *dropped[3], *next[3];
+
+	for (unsigned i = 0; i < 3; i++) {
+		was[i] = (Pb__DeviceStats){.device = i, .nodes = older, .n_nodes = 1};
+		is[i] = (Pb__DeviceStats){.device = i};
+		dropped[2 - i] = &was[i];
+		next[i] = &is[i];
+	}
+	is[1].nodes = newer;
+	is[1].n_nodes = 1;
+	is[2].incarnation++;
+	group_keep_lists(&(Pb__Heartbeat){.devices = next, .n_devices = 3},
+			 &(Pb__Heartbeat){.devices = dropped, .n_devices = 3});
+	assert_ptr_equal(is[0].nodes, older);
+	assert_int_equal(is[0].n_nodes, 1);
+	assert_null(was[0].nodes);
+	assert_ptr_equal(is[1].nodes, newer);
+	assert_int_equal(is[2].n_nodes, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_roll_call_is_answered_only_by_all_reactors),
+		cmocka_unit_test(a_heartbeat_inherits_the_lists_of_the_one_that_it_replaces),
 		cmocka_unit_test(a_repeated_count_replaces_only_its_own),
 		cmocka_unit_test(a_run_is_done_once_both_reactors_say_so)};
 

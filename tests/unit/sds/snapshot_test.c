@@ -449,6 +449,45 @@ static void a_merge_is_done_only_with_a_list_of_its_result(void **state)
 	stop(x);
 }
 
+static size_t occupied_layers(struct side *x, bool lists)
+{
+	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
+	size_t count;
+
+	snapshots_report_begin(&x->s, &hb, lists);
+	assert_int_equal(hb.n_drains, 1);
+	count = hb.drains[0]->n_occupied;
+	snapshots_report_end(&hb);
+	return count;
+}
+
+static void an_inner_layer_is_empty_only_with_a_list_that_shows_it(void **state)
+{
+	Pb__Layer top = PB__LAYER__INIT, inner, *layers[] = {&inner, &top};
+	Pb__Map pb = PB__MAP__INIT;
+	struct wire wire;
+	struct side *x = start(&wire);
+
+	add_empty_run(x, 1000);
+	enable_reclaim(x);
+	top.vtree = top.merge_into = 1000;
+	top.pool = POOL;
+	top.version = ash_map_version(x->s.map) + 1;
+	inner = top;
+	inner.id = top.parent = 1001;
+	inner.parent = 1000;
+	top.id = 1002;
+	top.merge_since = top.version;
+	pb.layers = layers;
+	pb.n_layers = 2;
+	apply(x, &pb);
+	wait_for_label(x);
+	assert_int_equal(occupied_layers(x, false), 1);
+	assert_int_equal(occupied_layers(x, true), 0);
+	assert_int_equal(occupied_layers(x, false), 0);
+	stop(x);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -463,6 +502,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(diff_needs_a_mapping_of_the_base),
 		cmocka_unit_test(a_heartbeat_checks_the_pgs_once_for_all_runs),
 		cmocka_unit_test(a_merge_is_done_only_with_a_list_of_its_result),
+		cmocka_unit_test(an_inner_layer_is_empty_only_with_a_list_that_shows_it),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

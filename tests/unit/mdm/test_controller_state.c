@@ -99,10 +99,66 @@ static void a_reelected_leader_keeps_no_timer(void **state)
 	desk_close(&d);
 }
 
+static struct {
+	unsigned started;
+	mdm_port_done done;
+	void *arg;
+} step;
+
+static size_t only_the_leader(struct mdm_port *port, struct mdm_peer *ret_peers, size_t max)
+{
+	ret_peers[0] = (struct mdm_peer){
+		.id = 1, .part = MDM_PART_VOTES, .recent = true, .address = "10.0.0.1:9011"};
+	return 1;
+}
+
+static void start_step(struct mdm_port *port, const struct mdm_step *s, mdm_port_done done,
+		       void *arg)
+{
+	step.started++;
+	step.done = done;
+	step.arg = arg;
+}
+
+/* The shell takes one step at a time, and completes it whoever leads. */
+static void a_membership_step_stays_in_flight_across_an_election(void **state)
+{
+	Pb__MdmMember m[3], *list[3] = {&m[0], &m[1], &m[2]};
+	char name[3][2] = {"a", "b", "c"};
+	char address[3][16] = {"10.0.0.1:9011", "10.0.0.2:9011", "10.0.0.3:9011"};
+	struct desk d;
+	COMMAND(cmd, c, MdmSet, MDM_SET, CMD_MDM_SET, mdm_set);
+
+	desk_open(&d);
+	for (size_t i = 0; i < 3; i++) {
+		pb__mdm_member__init(&m[i]);
+		m[i].id = i + 1;
+		m[i].name = name[i];
+		m[i].raft_address = address[i];
+	}
+	c.members = list;
+	c.n_members = 3;
+	assert_int_equal(run(&d.c, &cmd), 0);
+	d.port.peers = only_the_leader;
+	d.port.member_step = start_step;
+	desk_pass(&d, 1000);
+	assert_int_equal(step.started, 1);
+
+	mdm_service_role(d.svc, false, NULL);
+	mdm_service_role(d.svc, true, NULL);
+	desk_pass(&d, 1000);
+	assert_int_equal(step.started, 1);
+	step.done(step.arg, &(struct ash_error){0});
+	desk_pass(&d, 1000);
+	assert_int_equal(step.started, 2);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_leadership_resets_all_but_kept_state),
+		cmocka_unit_test(a_membership_step_stays_in_flight_across_an_election),
 		cmocka_unit_test(a_reelected_leader_keeps_no_timer),
 	};
 

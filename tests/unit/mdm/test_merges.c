@@ -258,10 +258,12 @@ static void list_extents(struct desk *d, const Pb__Layer *head, uint64_t upper, 
 static uint64_t allocated(struct desk *d, uint64_t volume)
 {
 	struct desk_client *cli = desk_client(d, "cli", 99, 99);
+	const Pb__VolumeUse *use;
 	uint64_t bytes;
 
 	desk_ask_status(cli);
-	bytes = ASH_PB_FIND(cli->reply->query, volumes, volume, volume)->allocated;
+	use = ASH_PB_FIND(cli->reply->query, volumes, volume, volume);
+	bytes = use ? use->allocated : 0;
 	desk_hang_up(cli);
 	return bytes;
 }

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "sds/core/op/stub_detail.h"
+#include "sds/core/pg/current.h"
 #include "sds/core/store/evidence.h"
 #include "tests/unit/base/pause.h"
 #include "tests/unit/rule_switch.h"
@@ -92,6 +93,23 @@ static void an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier(vo
 	resync(p);
 	expect(p->y, 1, 0, 'a');
 	pair_expect(p, "aaa.");
+}
+
+static void a_replica_that_left_in_the_generation_of_a_write_is_not_current(void **state)
+{
+	const struct block_case resync = {.job = FOR_RESYNC};
+	const struct sds_block_run block = {.node = NODE, .chunk = CHUNK};
+	struct side *x = ((struct pair *)*state)->x;
+	struct other_replica target = {.source = x->dev.store};
+	struct sds_chunk_info info;
+
+	sds_store_mark(x->dev.store, 2);
+	assert_true(sds_store_equal(x->dev.store, NODE, CHUNK, 2));
+	assert_true(sds_store_lookup(x->dev.store, NODE, CHUNK, &info));
+	target.left_gen = info.stamp;
+	assert_int_equal(current_fact(&x->pg, &resync, target, block), 0);
+	target.left_gen++;
+	assert_int_equal(current_fact(&x->pg, &resync, target, block), FACT_CURRENT);
 }
 
 /* The replicas stop one after the other, and the last one starts first. */
@@ -852,6 +870,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		TEST(a_read_takes_a_corrupt_block_from_the_witness),
 		TEST(an_outdated_checksum_does_not_destroy_two_good_blocks),
+		TEST(a_replica_that_left_in_the_generation_of_a_write_is_not_current),
 		TEST(an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier),
 		TEST(a_stale_replica_verifies_the_blocks_of_an_unchanged_chunk),
 		TEST(it_does_not_revert_a_write_that_it_has_missed),

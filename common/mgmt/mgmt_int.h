@@ -11,8 +11,8 @@
 #include "common/base/prng.h"
 #include "common/io/control/ctl_stream.h"
 #include "common/mgmt/mgmt.h"
-#include "proto/mgmt/session.pb-c.h"
 #include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 #define MGMT_PORT 6611
 #define MGMT_ADDRS_MAX 64

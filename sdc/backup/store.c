@@ -200,8 +200,8 @@ static struct ash_error store_volume(struct store *s, size_t index)
 }
 
 /*
- * restic reuses stored data without reading it, so a file may have inherited damage. And whoever
- * breaks restic's lock may have pruned new data before a file named it.
+ * restic reuses stored data without reading it, so a file may have inherited damage. A process
+ * that breaks restic's lock may have pruned new data before a file named it.
  */
 static struct ash_error confirm_data(struct store *s)
 {

@@ -120,7 +120,7 @@ static void start_step(struct mdm_port *port, const struct mdm_step *s, mdm_port
 	step.arg = arg;
 }
 
-/* The shell takes one step at a time, and completes it whoever leads. */
+/* The shell takes one step at a time, and completes it after a change of leader. */
 static void a_membership_step_stays_in_flight_across_an_election(void **state)
 {
 	Pb__MdmMember m[3], *list[3] = {&m[0], &m[1], &m[2]};

@@ -155,6 +155,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_AGING, "aging", "rare events are kept longer, and warnings about data last",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_OPERATORS, "operators",
+	 "mistakes can be undone, and servers are managed as a whole", ASH_GATE_MDM, 0},
 	{0},
 };
 

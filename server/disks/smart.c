@@ -75,29 +75,81 @@ static json_int_t raw_count(const json_t *row)
 		       : -1;
 }
 
-/* These start at 100 and fall. For a disk that smartctl does not know, their names are guesses. */
+static bool is_named(const json_t *row, const char *const *names)
+{
+	while (*names && strcmp(*names, text_of(row, "name")) != 0)
+		names++;
+	return *names;
+}
+
+/* The percentage of its life that an attribute's normalized value says is left, or -1. */
+static json_int_t normalized_left(const json_t *root, const json_t *row)
+{
+	json_int_t left = count_of(json_object_get(row, "value"));
+
+	/* Depending on the firmware, either value may count up or stand still. */
+	if (strstr(text_of(root, "model_family"), "Phison") && left != raw_count(row))
+		return -1;
+	/* With such a threshold, the scale starts above 100. */
+	return left <= 100 && count_of(json_object_get(row, "thresh")) < 100 ? left : -1;
+}
+
+/* smartctl gives these names only to the attributes of models that it knows, whatever their IDs. */
+static json_int_t life_left(const json_t *root, const json_t *row)
+{
+	static const char *const falling[] = {"DriveLife_Remaining%",
+					      "Drive_Life_Remaining%",
+					      "Life_Remaining_Percent",
+					      "Lifetime_Left",
+					      "Lifetime_Remaining%",
+					      "PCT_Life_Remaining",
+					      "Perc_Rated_Life_Remain",
+					      "Perc_Rated_Life_Used",
+					      "Percent_Life_Remaining",
+					      "Percent_Lifetime_Remain",
+					      "Percent_Lifetime_Used",
+					      "Remaining_Life",
+					      "SSD_LifeLeft(0.01%)",
+					      "SSD_Life_Left",
+					      "SSD_Life_Left_Perc",
+					      "SSD_Remaining_Life_Perc",
+					      NULL};
+	/* Their direction is not documented, so the raw value must confirm it. */
+	static const char *const used[] = {"DriveLife_Used%", "Drive_Life_Used%",
+					   "Percent_Life_Used", NULL};
+	json_int_t left = normalized_left(root, row), raw = raw_count(row);
+
+	/* Its raw value is the percentage too. Some firmware keeps the normalized one at 100. */
+	if (!strcmp(text_of(row, "name"), "Remaining_Lifetime_Perc"))
+		return (left < 0 || left == 100) && raw >= 0 && raw <= 100 ? raw : left;
+	return is_named(row, falling) || (is_named(row, used) && raw >= 0 && left + raw == 100)
+		       ? left
+		       : -1;
+}
+
+/*
+ * The names of 177 and 233 are smartctl's defaults, and many SSDs keep those at 100, so they count
+ * only if nothing else does. For a disk that smartctl does not know, all names are guesses.
+ */
 static json_int_t attribute_wear(const json_t *root)
 {
-	static const struct {
-		json_int_t id;
-		const char *name;
-	} known[] = {{177, "Wear_Leveling_Count"},
-		     {202, "Percent_Lifetime_Remain"},
-		     {231, "SSD_Life_Left"},
-		     {233, "Media_Wearout_Indicator"}};
-	/* Depending on the firmware, either value may count up or stand still. */
-	bool needs_agreement = strstr(text_of(root, "model_family"), "Phison");
+	const json_t *row, *table = member(root, "ata_smart_attributes", "table");
+	const json_t *generic[] = {attribute(root, 177, "Wear_Leveling_Count"),
+				   attribute(root, 173, "Wear_Leveling_Count"),
+				   attribute(root, 233, "Media_Wearout_Indicator")};
+	json_int_t left = -1;
 
 	if (json_is_false(json_object_get(root, "in_smartctl_database")))
 		return -1;
-	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
-		const json_t *row = attribute(root, known[i].id, known[i].name);
-		json_int_t left = count_of(json_object_get(row, "value"));
+	for (size_t i = 0; (row = json_array_get(table, i)); i++) {
+		json_int_t its = life_left(root, row);
 
-		if (left >= 0 && left <= 100 && (!needs_agreement || left == raw_count(row)))
-			return 100 - left;
+		if (its >= 0 && (left < 0 || its < left))
+			left = its;
 	}
-	return -1;
+	for (size_t i = 0; i < sizeof(generic) / sizeof(generic[0]) && left < 0; i++)
+		left = normalized_left(root, generic[i]);
+	return left < 0 ? -1 : 100 - left;
 }
 
 /* The standard figure of ATA, in the device statistics. It has no value unless it is valid. */

@@ -230,6 +230,7 @@ def test_wear_in_the_output_of_smartctl(box: Sandbox) -> None:
     cases = [(smartctl_output("Samsung SSD 860 EVO 1TB", (5, 100, 10), (177, 7, 0)), (1, 93, "")),
              (smartctl_output("INTEL SSDSC2KB960G8", (233, 88, 0)), (1, 12, "")),
              (smartctl_output("WDC WDS100T2B0A-00SM50", (230, 2, 0)), (1, 0, "")),  # it counts up
+             (smartctl_output("TS256GSSD370S", (169, 0, 0), (177, 100, 0)), (1, 100, "")),
              (smartctl_output("An unknown SSD", (177, 2, 0), (233, 2, 0)), (1, 0, "")),
              (smartctl_output("CT1000MX500SSD1", (202, 1, 1)), (2, 99, "Percent_Lifetime_Remain"))]
     for number, (output, _) in enumerate(cases):
@@ -246,6 +247,14 @@ def test_vendor_quirks_in_the_output_of_smartctl(box: Sandbox) -> None:
              ("KINGSTON SA400S37960G", 231, 14, 86): (None, 0, 0, 0),
              ("KINGSTON SA400S37960G", 231, 86, 86): (14, 0, 0, 0),
              ("KINGSTON SV300S37A120G", 231, 95, 0): (5, 0, 0, 0),
+             ("TS256GSSD370S", 169, 0, 0): (100, 0, 0, 0),
+             ("TS256GSSD370S", 169, 93, 93): (7, 0, 0, 0),
+             ("TS256GSSD370S", 169, 100, 4): (96, 0, 0, 0),
+             ("Crucial_CT256MX100SSD1", 202, 3, 97): (97, 0, 0, 0),
+             ("M4-CT256M4SSD2", 202, 78, 22): (22, 0, 0, 0),
+             ("M4-CT256M4SSD2", 173, 78, 663): (22, 0, 0, 0),
+             ("SSDSC2KB960G8R", 245, 8, 8): (92, 0, 0, 0),
+             ("OCZ-VECTOR", 233, 9, 9): (91, 0, 0, 0),
              ("CT500MX500SSD1", 197, 100, 1): (None, 0, 0, 0),
              ("CT4000MX500SSD1", 197, 100, 1): (None, 0, 0, 0),
              ("INTEL SSDSC2KB960G8", 197, 100, 8): (None, 0, 8, 0),

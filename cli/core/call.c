@@ -12,6 +12,7 @@
 
 /* A new leader is there within seconds, or not at all. */
 #define LEADER_MS 5000
+#define OUTAGE_S 20
 #define POLL_MS 100
 #define ANSWER_MS 400 /* an MDM that is asked later than that before the end could not answer */
 
@@ -146,8 +147,8 @@ Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req,
 	}
 }
 
-static Pb__Reply *query(const struct cli_args *a, const char *what, Pb__Selection select, bool any,
-			struct ash_error *ret_err)
+static Pb__Reply *send_query(const struct cli_args *a, const char *what, Pb__Selection select,
+			     bool any, struct ash_error *ret_err)
 {
 	Pb__Query q = PB__QUERY__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
@@ -181,6 +182,48 @@ static Pb__Selection layout_only(void)
 
 	select.no_volumes = true;
 	return select;
+}
+
+/* A person who only looks, and has not said how long to wait. */
+static bool is_glance(const struct cli_args *a)
+{
+	return a->verb && (!strncmp(a->verb->verb, "list", 4) || !strcmp(a->verb->verb, "show")) &&
+	       !a->timeout_given && !a->json && !a->fresh && cli_left_ms(a) > 2 * LEADER_MS &&
+	       a->out && isatty(fileno(a->out));
+}
+
+static uint32_t leaderless_s(const struct cli_args *a)
+{
+	struct cli_args step = cli_within(a, LEADER_MS);
+	struct ash_error err;
+	Pb__Reply *reply = send_query(&step, "status", layout_only(), true, &err);
+	uint32_t seconds = reply ? reply->query->leaderless_s : 0;
+
+	pb__reply__free_unpacked(reply, NULL);
+	return seconds;
+}
+
+/* A glance waits for an election, but not for the end of an outage that an MDM says is old. */
+static Pb__Reply *query(const struct cli_args *a, const char *what, Pb__Selection select, bool any,
+			struct ash_error *ret_err)
+{
+	struct cli_args first = cli_within(a, LEADER_MS);
+	Pb__Reply *reply;
+	uint32_t seconds;
+
+	if (any || !is_glance(a))
+		return send_query(a, what, select, any, ret_err);
+	reply = send_query(&first, what, select, false, ret_err);
+	if (reply || ret_err->code != ASH_E_UNREACHABLE || cli_left_ms(&first))
+		return reply;
+	seconds = leaderless_s(a);
+	if (seconds < OUTAGE_S)
+		return send_query(a, what, select, false, ret_err);
+	*ret_err = ash_error_make(
+		ASH_E_UNREACHABLE,
+		"%.380s; that has lasted %u s, see `ashlar status`, or wait with --timeout",
+		ret_err->message, seconds);
+	return NULL;
 }
 
 Pb__Reply *cli_query(const struct cli_args *a, const char *what, struct ash_error *ret_err)

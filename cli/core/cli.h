@@ -93,7 +93,7 @@ struct cli_opt {
 	CLI_NAME_OPT(option, text), .required = true, .alias = "name", .bare = true
 #define CLI_WAIT(until, text) .name = "wait", .type = CLI_FLAG, .goal = (until), .help = text
 #define CLI_WAIT_REMOVED CLI_WAIT(CLI_GOAL_REMOVED, "wait until the removal is complete")
-#define CLI_WAIT_STOPPABLE CLI_WAIT(CLI_GOAL_STOPPABLE, "wait until it is safe to stop")
+#define CLI_WAIT_STOPPABLE CLI_WAIT(CLI_GOAL_STOPPABLE, "wait until its ashlar-sds can stop")
 #define CLI_WAIT_RESYNCED CLI_WAIT(CLI_GOAL_RESYNCED, "wait until its replicas are resynchronized")
 #define CLI_NAMES_ONLY                                                                             \
 	.name = "names", .type = CLI_FLAG, .help = "print only the names, one per line"
@@ -211,6 +211,11 @@ extern const struct cli_verb *const cli_nouns[];
 const char *cli_group_title(const struct cli_verb *verbs);
 /* "ashlar volume map VOLUME SDC", without a newline. */
 void cli_help_synopsis(FILE *out, const struct cli_verb *verb);
+
+/* ---------------------------------------------------------------- guess.c */
+
+/* The command that an unknown one probably means, without "ashlar". @verb may be NULL. */
+bool cli_guess(const char *noun, const char *verb, char *text, size_t room);
 
 /* ---------------------------------------------------------------- reference.c */
 

@@ -207,7 +207,7 @@ static struct ash_error find_disk(const struct cli_args *a, const char *sds, cha
 		err = cli_disk_find(reply->query, s, serial, &found);
 	if (found.disk) {
 		snprintf(path, PATH_TEXT, "%s", found.disk->path);
-		return cli_disk_check_free(found.server->agent, found.disk);
+		return cli_disk_check_free(a, found.server->agent, found.disk);
 	}
 	if (ash_failed(&err))
 		return err;

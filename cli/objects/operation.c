@@ -115,10 +115,16 @@ static void print_manual_steps(const struct cli_args *a, uint64_t id)
 
 int cli_operation_started(const struct cli_args *a, const Pb__Reply *reply, const char *text)
 {
+	return cli_operation_follow(a, reply, text, cli_given(a, "wait"), "succeeded");
+}
+
+int cli_operation_follow(const struct cli_args *a, const Pb__Reply *reply, const char *text,
+			 bool wait, const char *outcome)
+{
 	int code = cli_show_change(a, reply, text);
 	struct ash_error err;
 
-	if (code || !cli_given(a, "wait"))
+	if (code || !wait)
 		return code;
 	fflush(a->out);
 	err = follow(a, reply->admin->id);
@@ -126,11 +132,14 @@ int cli_operation_started(const struct cli_args *a, const Pb__Reply *reply, cons
 	/* With --json, the command has already printed its one document. */
 	if (ash_failed(&err)) {
 		cli_line(stderr,
-			 "ashlar: the command was accepted, but --wait failed: ", err.message);
+			 cli_given(a, "wait")
+				 ? "ashlar: the command was accepted, but --wait failed: "
+				 : "ashlar: ",
+			 err.message);
 		return ash_code_exit(err.code);
 	}
 	if (!a->json)
-		cli_line(a->out, "", "succeeded");
+		cli_line(a->out, "", outcome);
 	print_manual_steps(a, reply->admin->id);
 	return cli_written(a);
 }

@@ -19,6 +19,9 @@ Pb__Operation *cli_operation_get(const struct cli_args *a, uint64_t id, struct a
 struct ash_error cli_operation_error(const Pb__Operation *op);
 /* Prints the outcome of a command that has started or resumed an operation, and follows --wait. */
 int cli_operation_started(const struct cli_args *a, const Pb__Reply *reply, const char *text);
+/* Likewise, but it follows if @wait, and then prints @outcome. */
+int cli_operation_follow(const struct cli_args *a, const Pb__Reply *reply, const char *text,
+			 bool wait, const char *outcome);
 /* Prints the answer to a dry run, and overwrites its note. */
 int cli_operation_show_plan(const struct cli_args *a, Pb__Reply *reply);
 

@@ -8,6 +8,7 @@
 #include "cli/server/rolling.h"
 #include "common/attr/field.h"
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/pb.h"
 
 #define HOLD_MAX_S (7 * 86400)
@@ -24,6 +25,7 @@ static const struct cli_col cols[] = {
 	{"RELEASE", "releases", CLI_COL_LIST},
 	{"ROLES", "roles", CLI_COL_LIST},
 	{"HOLD", "hold_seconds_left", CLI_COL_SECONDS},
+	{"MAINTENANCE", "maintenance", CLI_COL_FLAG},
 	{0},
 };
 
@@ -63,6 +65,7 @@ static const struct cli_col show_cols[] = {
 	{"Id", "id", CLI_COL_NUMBER},
 	{"State", "state", CLI_COL_TEXT},
 	{"Addresses", "addresses", CLI_COL_LIST},
+	{"Maintenance", "maintenance", CLI_COL_FLAG},
 	{"Held by", "held_by", CLI_COL_TEXT},
 	{"Hold reason", "hold_reason", CLI_COL_TEXT},
 	{"Hold ends in", "hold_seconds_left", CLI_COL_SECONDS},
@@ -153,6 +156,107 @@ static int release(const struct cli_args *a)
 	c.op = PB__SERVER_OP__SERVER_RELEASE;
 	c.name = cli_text(a, "server");
 	return cli_command(a, PB__COMMAND__C_SERVER, &c, "server \"%s\" is no longer held", c.name);
+}
+
+/* ---------------------------------------------------------------- maintenance and removal */
+
+#define WAITS_BY_DEFAULT                                                                           \
+	{.name = "no-wait", .type = CLI_FLAG, .help = "only start the operation"},                 \
+	{                                                                                          \
+		.name = "wait", .type = CLI_FLAG, .help = "wait until it has ended (the default)"  \
+	}
+
+static const struct cli_opt enter_opts[] = {
+	{SERVER_OPT("server to take out of service")},
+	{.name = "protected", .type = CLI_FLAG, .help = "build an extra replica of its data first"},
+	{CLI_FORCE("even if another fault unit is in maintenance")},
+	WAITS_BY_DEFAULT,
+	{0},
+};
+
+static const struct cli_opt exit_opts[] = {
+	{SERVER_OPT("server to return to service")},
+	{CLI_FORCE("do not wait for its daemons; a missing SDS is rebuilt elsewhere")},
+	WAITS_BY_DEFAULT,
+	{0},
+};
+
+static const struct cli_opt remove_opts[] = {
+	{SERVER_OPT("server to remove; it may be dead")},
+	{CLI_FORCE("remove its SDS without draining; its PGs become degraded")},
+	{.name = "dry-run", .type = CLI_FLAG, .help = "only list the steps"},
+	{CLI_WAIT_OPERATION},
+	{0},
+};
+
+static bool has_flag(const struct cli_args *a, const char *name)
+{
+	return cli_has(a, name) && cli_given(a, name);
+}
+
+/* An older MDM takes the request for one that administrators may not send. */
+static struct ash_error check_feature(const struct cli_args *a)
+{
+	struct ash_error err = ash_error_ok();
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
+	const Pb__System *system = reply ? reply->query->map->system : NULL;
+
+	if (system && !ash_gate_has(ASH_GATE_OF(system), ASH_GATE_OPERATORS))
+		err = ash_error_make(
+			ASH_E_UNSUPPORTED,
+			"this command requires the feature \"operators\", which is not enabled; update every server, then run `ashlar system upgrade`. Until then, see `ashlar sds %s --help`",
+			a->verb->verb);
+	ash_pb_free(reply);
+	return err;
+}
+
+static int operate(const struct cli_args *a, Pb__OperationOp op, const char *activity,
+		   const char *outcome)
+{
+	const char *conflict = cli_has(a, "no-wait") ? "no-wait" : "dry-run";
+	bool wait = cli_has(a, "no-wait") ? !cli_given(a, "no-wait") : cli_given(a, "wait");
+	Pb__CmdOperation c = PB__CMD_OPERATION__INIT;
+	struct ash_error err;
+	Pb__Reply *reply;
+	char text[300];
+	int code;
+
+	c.op = op;
+	c.old_name = cli_text(a, "server");
+	c.force = cli_given(a, "force");
+	c.protect = has_flag(a, "protected");
+	c.dry_run = has_flag(a, "dry-run");
+	err = cli_given(a, "wait") && cli_given(a, conflict)
+		      ? ash_error_make(ASH_E_USAGE, "--wait and --%s are mutually exclusive",
+				       conflict)
+		      : check_feature(a);
+	reply = ash_failed(&err) ? NULL : cli_change(a, PB__COMMAND__C_OPERATION, &c, &err);
+	if (!reply)
+		return cli_fail(a, &err);
+	snprintf(text, sizeof(text),
+		 "server \"%.100s\" is %s; see `ashlar operation show %" PRIu64 "`", c.old_name,
+		 activity, reply->admin->id);
+	code = c.dry_run ? cli_operation_show_plan(a, reply)
+			 : cli_operation_follow(a, reply, text, wait, outcome);
+	ash_pb_free(reply);
+	return code;
+}
+
+static int enter_maintenance(const struct cli_args *a)
+{
+	return operate(a, PB__OPERATION_OP__OPERATION_ENTER_MAINTENANCE, "entering maintenance",
+		       "safe to stop");
+}
+
+static int exit_maintenance(const struct cli_args *a)
+{
+	return operate(a, PB__OPERATION_OP__OPERATION_EXIT_MAINTENANCE, "leaving maintenance",
+		       cli_given(a, "force") ? "out of maintenance" : "back in service");
+}
+
+static int remove_server(const struct cli_args *a)
+{
+	return operate(a, PB__OPERATION_OP__OPERATION_REMOVE_SERVER, "being removed", "removed");
 }
 
 /* ---------------------------------------------------------------- replace */
@@ -296,6 +400,19 @@ const struct cli_verb cli_server_verbs[] = {
 	 "ashlar server list", cli_list_opts, list, &object},
 	{"server", "show", "Show a server and its daemons", NULL, "ashlar server show host2",
 	 show_opts, show, NULL},
+	{"server", "enter-maintenance", "Prepare a server for a reboot or a repair",
+	 "It is refused unless all data, the MDM quorum and all targets stay available. The server is\n"
+	 "held, and its I/O, its targets and the MDM leadership move to others. No rebuild starts, so its\n"
+	 "PGs lack a replica, unless --protected builds one first. It waits until the server can stop.",
+	 "ashlar server enter-maintenance host2", enter_opts, enter_maintenance, NULL},
+	{"server", "exit-maintenance", "Return a server to service",
+	 "It waits until the server's daemons are up, and its replicas are resynchronized.",
+	 "ashlar server exit-maintenance host2", exit_opts, exit_maintenance, NULL},
+	{"server", "remove", "Take a server out of the cluster",
+	 "Its data moves to the other servers, and its MDM to one that has none; otherwise five MDMs\n"
+	 "become three. Its target node is removed, and its gateway and agent are revoked. Afterwards,\n"
+	 "`ashlar reset` on the server stops its daemons.",
+	 "ashlar server remove host4 --wait", remove_opts, remove_server, NULL},
 	{"server", "can-stop", "Check whether the cluster can do without a server",
 	 "Exits with 1 unless all data, the MDM quorum and all targets stay available. While it is held,\n"
 	 "drills, maintenance, forced removals and other holds count the server as absent.",

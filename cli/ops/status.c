@@ -357,12 +357,17 @@ static void add_no_leader(Pb__QueryReply *q)
 	Pb__ReasonDetail detail = PB__REASON_DETAIL__INIT;
 
 	detail.code = (char *)"MDM_NO_LEADER";
-	detail.severity = PB__HEALTH__HEALTH_DEGRADED;
+	/* As after a power cut: clients have probably restarted too, and cannot open their volumes.
+	 */
+	if (q->started_leaderless)
+		q->health = PB__HEALTH__HEALTH_FAILED;
+	detail.severity =
+		q->started_leaderless ? PB__HEALTH__HEALTH_FAILED : PB__HEALTH__HEALTH_DEGRADED;
 	q->reason_details = prepend(q->reason_details, &q->n_reason_details, ash_pb_clone(&detail));
 	q->reasons =
 		prepend(q->reasons, &q->n_reasons,
 			ash_xstrdup("no MDM leader is reachable: configuration changes and SDS "
-				    "failover are suspended"));
+				    "failover are suspended, and no volume can be opened"));
 }
 
 static int status(const struct cli_args *a)

@@ -7,6 +7,7 @@
 #include "cli/core/progress.h"
 #include "cli/objects/migrate.h"
 #include "cli/objects/sealing.h"
+#include "common/base/pb.h"
 #include "common/map/drills/drill.h"
 #include "common/map/wait.h"
 
@@ -223,9 +224,34 @@ static const char *const reached[] = {
 	[CLI_GOAL_RESYNCED] = "resynchronized", [CLI_GOAL_SEALED] = "sealed",
 };
 
+/*
+ * The wait has judged only the SDSs, but an operator is about to stop their servers. Scripts that
+ * stop just the daemon rely on the exit code, and on the end of the line.
+ */
+static const char *judge_servers(const struct cli_args *a, uint64_t subject)
+{
+	Pb__CmdServer c = PB__CMD_SERVER__INIT;
+	struct ash_error err = ash_error_ok();
+	struct cli_args step = *a;
+
+	step.deadline_ms = cli_now_ms() + QUERY_MS;
+	c.op = PB__SERVER_OP__SERVER_CAN_STOP;
+	c.servers_of = subject;
+	ash_pb_free(cli_change(&step, PB__COMMAND__C_SERVER, &c, &err));
+	if (!ash_failed(&err))
+		return reached[CLI_GOAL_STOPPABLE];
+	cli_line(
+		stderr, "ashlar: warning: ",
+		err.code == ASH_E_IN_USE
+			? err.message
+			: "the MDM quorum and the targets were not checked; see `ashlar server can-stop --help`");
+	return "only ashlar-sds is safe to stop";
+}
+
 int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
 {
 	static const char *const conflicts[] = {"cancel", "no-wait", "dry-run"};
+	const char *outcome = reached[goal];
 	struct wait w = {.goal = goal};
 	struct ash_error err;
 	int code;
@@ -250,11 +276,13 @@ int cli_run_and_wait(const struct cli_args *a, enum cli_goal goal)
 			 "ashlar: the command was accepted, but --wait failed: ", err.message);
 		return ash_code_exit(err.code);
 	}
+	if (goal == CLI_GOAL_STOPPABLE)
+		outcome = judge_servers(a, w.subject);
 	if (!a->json && goal == CLI_GOAL_MIGRATED)
 		cli_line(a->out, "",
 			 cli_given(a, "cancel") ? "back in the source pool" : "migrated");
 	else if (!a->json)
-		cli_line(a->out, "", reached[goal]);
+		cli_line(a->out, "", outcome);
 	return cli_written(a);
 }
 

@@ -52,4 +52,8 @@ extern struct cli_settings cli_issue_settings;
 int cli_security_join(const struct cli_args *a);
 int cli_security_issue(const struct cli_args *a);
 
+struct ash_token;
+/* From standard input, where it may span several lines. Return: 0 or -EINVAL. */
+int cli_token_read(struct ash_token *ret_token);
+
 #endif

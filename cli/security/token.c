@@ -144,7 +144,7 @@ static int install(const struct cli_args *a)
 
 	if (isatty(STDIN_FILENO))
 		fputs("Token: ", stderr);
-	if (!fgets(text, sizeof(text), stdin) || ash_token_parse(text, &token)) {
+	if (cli_token_read(&token)) {
 		err = ash_error_make(
 			ASH_E_INVALID,
 			"expected the output of `ashlar token create` on standard input");
@@ -158,7 +158,7 @@ static int install(const struct cli_args *a)
 	snprintf(path, sizeof(path), ASH_TOKEN_PATH_FORMAT, ash_identity_kind_name(token.kind));
 	account =
 		getpwnam(server_account(ash_agent_role_parse(ash_identity_kind_name(token.kind))));
-	err = ash_secret_file_write(path, text);
+	err = ash_secret_file_write(path, ash_token_format(&token, text));
 	if (!ash_failed(&err) && account && token.kind != ASH_ID_SCRIPT &&
 	    lchown(path, account->pw_uid, account->pw_gid))
 		err = ash_error_make(ASH_E_STATE, "cannot give %s to the user %s: %s", path,

@@ -134,7 +134,7 @@ static struct ash_error check_choices(const struct cli_args *a, const struct cho
 	}
 	for (size_t i = 0; i < c->count; i++) {
 		const Pb__Disk *disk = c->list[i].disk;
-		struct ash_error err = cli_disk_check_free(c->list[i].server, disk);
+		struct ash_error err = cli_disk_check_free(a, c->list[i].server, disk);
 
 		if (ash_failed(&err))
 			return err;

@@ -40,13 +40,45 @@ struct ash_error cli_disk_find(const Pb__QueryReply *q, const Pb__AgentStatus *o
 	return ash_error_ok();
 }
 
-struct ash_error cli_disk_check_free(const Pb__Agent *server, const Pb__Disk *disk)
+struct ash_error cli_disk_check_wipe(const Pb__Map *map, const Pb__Agent *server,
+				     const Pb__Disk *disk)
 {
+	const Pb__AgentDaemon *d = ash_agent_daemon(server, ASH_AGENT_ROLE(SDS));
+	const Pb__Sds *own = NULL;
+
+	for (size_t i = 0; i < map->n_sdss; i++)
+		if (!strcmp(map->sdss[i]->name, d ? d->name : server->name))
+			own = map->sdss[i];
+	if (disk->excluded)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"it is excluded; to allow overwriting it, run `ashlar disk include %s:%.32s`",
+			server->name, disk->name);
+	return ash_disk_check_wipe(map, own, disk);
+}
+
+/* A disk that the cluster needs was probably named by mistake, so the advice is to choose another.
+ */
+struct ash_error cli_disk_check_free(const struct cli_args *a, const Pb__Agent *server,
+				     const Pb__Disk *disk)
+{
+	bool has_data = ash_disk_reason_is_data(disk->reason) && !disk->excluded;
+	struct ash_error needed = ash_error_ok();
+	cli_auto_reply Pb__Reply *map = NULL;
 	char advice[200] = "";
 
 	if (ash_disk_is_addable(disk))
 		return ash_error_ok();
-	if (ash_disk_reason_is_data(disk->reason) && !disk->excluded)
+	map = has_data ? cli_query_layout(a, "map", &needed) : NULL;
+	if (map)
+		needed = cli_disk_check_wipe(map->query->map, server, disk);
+	if (map && ash_failed(&needed))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"disk %.63s is not free: %.*s; choose one from `ashlar disk list --free`",
+			*disk->serial ? disk->serial : disk->name,
+			(int)strcspn(needed.message, ";"), needed.message);
+	if (map)
 		snprintf(advice, sizeof(advice),
 			 "; if its contents are not needed, run `ashlar disk wipe %s:%.32s`",
 			 server->name, disk->name);

@@ -22,7 +22,11 @@ bool cli_disk_is_named(const Pb__Agent *server, const Pb__Disk *disk, const char
 struct ash_error cli_disk_find(const Pb__QueryReply *q, const Pb__AgentStatus *only,
 			       const char *text, struct cli_disk *ret);
 /* Fails, with advice, unless it can be added as it is. */
-struct ash_error cli_disk_check_free(const Pb__Agent *server, const Pb__Disk *disk);
+struct ash_error cli_disk_check_free(const struct cli_args *a, const Pb__Agent *server,
+				     const Pb__Disk *disk);
+/* What the MDM would say against a wipe, as far as @map tells. */
+struct ash_error cli_disk_check_wipe(const Pb__Map *map, const Pb__Agent *server,
+				     const Pb__Disk *disk);
 /* Of the same medium, as far as that is known. */
 bool cli_disk_is_like(const Pb__Disk *disk, const Pb__Device *dev);
 const Pb__AgentStatus *cli_agent_of_sds(const Pb__QueryReply *q, const char *sds);

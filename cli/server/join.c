@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: MIT
 /* ashlar join */
+#include "cli/security/security.h"
 #include "cli/server/local.h"
 #include "server/link/module.h"
 
 static struct ash_error read_token(const struct cli_args *a, struct ash_token *ret_token)
 {
 	const char *text = cli_text(a, "token");
-	char line[ASH_TOKEN_TEXT];
+	int rv = strcmp(text, "-") ? ash_token_parse(text, ret_token) : cli_token_read(ret_token);
 
-	if (!strcmp(text, "-"))
-		text = fgets(line, sizeof(line), stdin);
-	if (!text || ash_token_parse(text, ret_token) || !ash_identity_is_agent(ret_token->kind))
+	if (rv || !ash_identity_is_agent(ret_token->kind))
 		return ash_error_make(
 			ASH_E_USAGE,
 			"expected the token that `ashlar init` or `ashlar "

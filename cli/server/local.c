@@ -275,6 +275,35 @@ static struct ash_error rejoin(const struct cli_args *a, struct local_server *s,
 	return check_address(cli_text(a, "address"));
 }
 
+static Pb__Reply *call_as(const struct cli_args *a, const struct local_server *s,
+			  const struct ash_credentials *as, Pb__Request *req,
+			  struct ash_error *ret_err);
+
+/* Only an accepted server can enable a role. */
+static struct ash_error refuse_client_token(const struct cli_args *a, struct local_server *s)
+{
+	struct cli_args step = cli_step(a, LOCAL_STEP_S / 6);
+	struct ash_error err = ash_error_ok();
+	cli_auto_reply Pb__Reply *reply = NULL;
+	struct ash_credentials *c = ash_credentials_load(AGENT_CREDENTIALS, &err);
+	Pb__WhoAmI body = PB__WHO_AM_I__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+
+	req.r_case = PB__REQUEST__R_WHO_AM_I;
+	req.who_am_i = &body;
+	if (c && server_setting_copy("agent", "ASHLAR_MDM", s->mdms, sizeof(s->mdms)))
+		reply = call_as(&step, s, c, &req, &err);
+	ash_credentials_free(c);
+	if (err.code == ASH_E_DENIED || err.code == ASH_E_NOT_FOUND)
+		return ash_error_make(
+			ASH_E_EXISTS,
+			"this host has joined as a server, and was forgotten since; to start afresh, run `ashlar reset`");
+	return ash_error_make(
+		ASH_E_EXISTS,
+		"this host has already joined as a server; once it is accepted, to attach volumes here, run `ashlar server enable client`. If it is not meant to be a server, first run `ashlar server remove %s` on an MDM host, and `ashlar reset` here",
+		s->name);
+}
+
 struct ash_error local_prepare(const struct cli_args *a, struct local_server *s, const char *name,
 			       const char *mdms)
 {
@@ -288,12 +317,12 @@ struct ash_error local_prepare(const struct cli_args *a, struct local_server *s,
 		err = s->client ? check_client(s) : check_daemons(s);
 		return ash_failed(&err) ? err : describe_new(a, s, name, mdms);
 	}
-	if (s->client != server_is_client())
+	if (s->client && !server_is_client())
+		return refuse_client_token(a, s);
+	if (!s->client && server_is_client())
 		return ash_error_make(
-			ASH_E_EXISTS, "this host has already joined as a %s",
-			s->client
-				? "server; to attach volumes here, run `ashlar server enable client`"
-				: "client; to start afresh, run `ashlar reset`");
+			ASH_E_EXISTS,
+			"this host has already joined as a client; to start afresh, run `ashlar reset`");
 	snprintf(marker, sizeof(marker), SERVER_COMMAND_MARKER, s->command);
 	if (!server_settings_have("agent", marker) && (!mdms || adopts(s)))
 		return ash_error_make(

@@ -15,6 +15,7 @@
 
 #define ASK_S 10
 #define IDENTITY_BYTES 8192
+#define KNOWN_TEXT 200
 #define ABANDON "to give up the whole cluster, add --abandon-cluster"
 
 /* The agent comes first, or it would set the others up again. */
@@ -73,25 +74,55 @@ static bool identity_has_uuid(Pb__AgentRole role, const ProtobufCBinaryData *uui
 	return uuid->len == 16 && identity_has(role, ash_uuid_format(uuid->data, text));
 }
 
-/* Another cluster's map proves nothing. A server without an MDM has only its SDS's saved map. */
-static bool is_own_system(Pb__AgentRole role, const ProtobufCBinaryData *uuid)
+/* The last map that this server's SDS has received, or NULL. */
+static Pb__Map *load_saved_map(void)
 {
 	struct ash_map_file file = {0};
 	Pb__Map *saved;
 	size_t used;
+
+	if (ash_file_read(SERVER_STATE_ROOT "/sds/map", ASH_MAP_FILE_MAX_BYTES, &file.data,
+			  &file.bytes))
+		return NULL;
+	saved = ash_map_file_replay(&file, &used);
+	free(file.data);
+	return saved;
+}
+
+/* For a cluster that cannot be asked. Return: whether it had volumes. */
+static bool describe_last_known(char text[KNOWN_TEXT])
+{
+	Pb__Map *saved = load_saved_map();
+	size_t count = saved && saved->system ? saved->n_volumes : 0;
+	char names[120] = "";
+
+	for (size_t i = 0; i < count && i < 3; i++)
+		snprintf(names + strlen(names), sizeof(names) - strlen(names), "%s%.30s%s",
+			 i ? ", " : ": ", saved->volumes[i]->name,
+			 i == 2 && count > 3 ? ", ..." : "");
+	if (saved && saved->system)
+		snprintf(text, KNOWN_TEXT, "cluster \"%.40s\" last had %zu volume%s%s",
+			 saved->system->name, ASH_PLURAL(count), names);
+	else
+		snprintf(text, KNOWN_TEXT, "its volumes are unknown");
+	ash_pb_free(saved);
+	return count;
+}
+
+/* Another cluster's map proves nothing. A server without an MDM has only its SDS's saved map. */
+static bool is_own_system(Pb__AgentRole role, const ProtobufCBinaryData *uuid)
+{
+	Pb__Map *saved;
 	bool same;
 
 	if (identity_has_uuid(ASH_AGENT_ROLE(MDM), uuid))
 		return true;
-	if (role != ASH_AGENT_ROLE(SDS) || uuid->len != 16 ||
-	    ash_file_read(SERVER_STATE_ROOT "/sds/map", ASH_MAP_FILE_MAX_BYTES, &file.data,
-			  &file.bytes))
+	if (role != ASH_AGENT_ROLE(SDS) || uuid->len != 16)
 		return false;
-	saved = ash_map_file_replay(&file, &used);
+	saved = load_saved_map();
 	same = saved && saved->system && saved->system->uuid.len == 16 &&
 	       !memcmp(saved->system->uuid.data, uuid->data, 16);
 	ash_pb_free(saved);
-	free(file.data);
 	return same;
 }
 
@@ -125,7 +156,7 @@ static struct ash_error check_cluster(const Pb__Map *map, const char *daemon, bo
 	if (!abandon && (map->n_sdss > 1 || map->n_mdms > 1))
 		return ash_error_make(
 			ASH_E_IN_USE,
-			"this server's %s is part of cluster \"%s\"; first remove it or replace the server (`ashlar server replace --help`), or, " ABANDON,
+			"this server's %s is part of cluster \"%s\"; first remove or replace the server (`ashlar server remove --help`), or, " ABANDON,
 			daemon, map->system->name);
 	if (map->n_volumes)
 		return ash_error_make(
@@ -135,9 +166,13 @@ static struct ash_error check_cluster(const Pb__Map *map, const char *daemon, bo
 	return ash_error_ok();
 }
 
-/* An interrupted reset may have stopped the cluster, but the server may also be back in service. */
-static struct ash_error check_unneeded(const struct cli_args *a, Pb__AgentRole role)
+/*
+ * An interrupted reset may have stopped the cluster, but the server may also be back in service.
+ * Sets *@unasked if the reset is to go on although the cluster has not answered.
+ */
+static struct ash_error check_unneeded(const struct cli_args *a, Pb__AgentRole role, bool *unasked)
 {
+	char known[KNOWN_TEXT];
 	const char *daemon = role == ASH_AGENT_ROLE(SDS) ? "SDS" : "MDM";
 	bool resumes = !access(LOCAL_RESET_MARKER, F_OK);
 	bool abandon = resumes || cli_given(a, "abandon-cluster");
@@ -158,8 +193,14 @@ static struct ash_error check_unneeded(const struct cli_args *a, Pb__AgentRole r
 			"this server's %s is part of a cluster that cannot be examined: ", daemon);
 		return no_map;
 	}
+	*unasked |= abandon && err.code != ASH_E_NOT_FOUND;
 	if (err.code == ASH_E_NOT_FOUND || abandon)
 		return ash_error_ok();
+	if (describe_last_known(known))
+		return ash_error_make(
+			ASH_E_STATE,
+			"%.130s, and may still need this server's %s: %.110s; start its other servers. If this one was removed or replaced, let the cluster confirm that after an `ashlar login` here, with the --ca-fingerprint that `ashlar security status` shows on a member",
+			known, daemon, err.message);
 	return ash_error_make(
 		ASH_E_STATE,
 		"a cluster may still need this server's %s: %.220s; if the server was removed or replaced, let the cluster confirm that after an `ashlar login` here, with the --ca-fingerprint that `ashlar security status` shows on a member, or, " ABANDON,
@@ -168,8 +209,10 @@ static struct ash_error check_unneeded(const struct cli_args *a, Pb__AgentRole r
 
 /* ---------------------------------------------------------------- resetting */
 
-static struct ash_error confirm(const struct cli_args *a, json_t *paths)
+static struct ash_error confirm(const struct cli_args *a, bool unasked, json_t *paths)
 {
+	char known[KNOWN_TEXT], warning[KNOWN_TEXT + 100];
+	bool has_volumes = unasked && describe_last_known(known);
 	FILE *out = a->json ? stderr : a->out;
 
 	fputs("This stops the agent, gateway, SDS and MDM of this server, and deletes their settings and state:\n",
@@ -181,11 +224,17 @@ static struct ash_error confirm(const struct cli_args *a, json_t *paths)
 		json_array_append_new(paths, json_string(p->directory));
 	}
 	fflush(out);
+	if (unasked) {
+		snprintf(warning, sizeof(warning),
+			 "the cluster does not answer, and may need this server; %s", known);
+		cli_line(stderr, "ashlar: warning: ", warning);
+	}
 	if (cli_given(a, "yes"))
 		return ash_error_ok();
 	if (!cli_is_interactive(a))
 		return ash_error_make(ASH_E_USAGE, "without a terminal, give --yes");
-	return cli_ask_yes("Reset this server?")
+	return cli_ask_yes(has_volumes ? "Reset this server, and risk the loss of these volumes?"
+				       : "Reset this server?")
 		       ? ash_error_ok()
 		       : ash_error_make(ASH_E_STATE, "nothing was changed");
 }
@@ -243,15 +292,16 @@ static int reset(const struct cli_args *a)
 {
 	struct ash_error err = ash_error_ok();
 	json_auto_t *paths = json_array();
+	bool unasked = false;
 
 	if (geteuid() || access("/run/systemd/system", F_OK))
 		err = ash_error_make(ASH_E_DENIED, "this command needs root and systemd");
 	if (!ash_failed(&err))
-		err = check_unneeded(a, ASH_AGENT_ROLE(SDS));
+		err = check_unneeded(a, ASH_AGENT_ROLE(SDS), &unasked);
 	if (!ash_failed(&err))
-		err = check_unneeded(a, ASH_AGENT_ROLE(MDM));
+		err = check_unneeded(a, ASH_AGENT_ROLE(MDM), &unasked);
 	if (!ash_failed(&err))
-		err = confirm(a, paths);
+		err = confirm(a, unasked, paths);
 	if (!ash_failed(&err))
 		err = erase();
 	if (ash_failed(&err))

@@ -30,7 +30,7 @@ static struct ash_error resolve(struct cli_args *a, const Pb__QueryReply *agents
 	if (!found.disk)
 		return err;
 	ash_field_add_text(ash_field_make(choice, "path"), found.disk->path);
-	return cli_disk_check_free(found.server->agent, found.disk);
+	return cli_disk_check_free(a, found.server->agent, found.disk);
 }
 
 static bool has_successor(const Pb__CmdOperation *c, const Pb__Device *dev)

@@ -90,6 +90,14 @@ int cli_disk_wipe(const struct cli_args *a)
 		err = cli_disk_find(agents->query, NULL, names->list[i], &disks[i]);
 		if (!disks[i].disk)
 			return cli_fail(a, &err);
+		/* No question is asked about a wipe that would be refused. */
+		if (!cli_given(a, "yes") && cli_is_interactive(a))
+			err = cli_disk_check_wipe(facts.map, disks[i].server->agent, disks[i].disk);
+		if (ash_failed(&err)) {
+			ash_error_wrap(&err, "disk %.32s of server \"%s\" cannot be wiped: ",
+				       disks[i].disk->name, disks[i].server->agent->name);
+			return cli_fail(a, &err);
+		}
 		json_array_append_new(rows, row_of(&facts, &disks[i]));
 	}
 	err = confirm(a, rows);

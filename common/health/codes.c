@@ -342,10 +342,12 @@ const struct ash_reason_code ash_reason_codes[] = {
 	 .action = "Wait, or run `ashlar drill abort`."},
 	{.code = "SERVER_HELD",
 	 .title = "A server is held",
-	 .next_step = "Release it when it is back, unless an operation holds it.",
+	 .next_step =
+		 "When it is back, end its maintenance or release it, unless an operation holds it.",
 	 .meaning = "A server is [held](../daily-work/servers.md#stopping-a-server), so safety "
 		    "checks count it as absent.",
-	 .action = "When it is back, run `ashlar server release NAME`."},
+	 .action =
+		 "When it is back, run `ashlar server exit-maintenance NAME`, or after `can-stop --hold`, `ashlar server release NAME`."},
 	{.code = "OPERATION_PAUSED",
 	 .title = "An operation is paused",
 	 .next_step = "Remove the cause named here and resume it, or cancel it.",
@@ -619,7 +621,8 @@ const struct ash_reason_code ash_reason_codes[] = {
 	 .next_step =
 		 "Start `ashlar-mdm` on the hosts that are down, or repair the network between "
 		 "them.",
-	 .meaning = "I/O continues without failover or administration.",
+	 .meaning =
+		 "No volume can be opened. I/O to open volumes continues without failover or administration.",
 	 .action = "[Restore the quorum](../failures/disaster-recovery.md#loss-of-mdm-quorum)."},
 	{.code = "MDM_OUTDATED",
 	 .title = "The MDM is outdated",

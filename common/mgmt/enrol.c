@@ -218,8 +218,10 @@ static struct ash_credentials *load_for_token(const char *path,
 static struct ash_error submit_key(const struct ash_holder *h, const char *mdms,
 				   const struct ash_token *token, struct ash_credentials *c)
 {
-	const struct ash_mgmt_opts opts = {
-		.mdms = mdms, .role = "cli", .ca_fingerprint = token->ca_fingerprint};
+	const struct ash_mgmt_opts opts = {.mdms = mdms,
+					   .role = "cli",
+					   .ca_fingerprint = token->ca_fingerprint,
+					   .pinned_by_token = true};
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Enrol body = PB__ENROL__INIT;
 

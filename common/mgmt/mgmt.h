@@ -42,6 +42,7 @@ struct ash_mgmt_opts {
 	void (*waits)(const char *said, uint32_t left_ms);
 	enum ash_identity_kind kind;
 	const char *credentials, *ca_fingerprint;
+	bool pinned_by_token; /* @ca_fingerprint is a token's, which the advice depends on */
 	const struct ash_credentials *own;
 	uint64_t missing_features; /* left out of HELLO although this build has them */
 };

@@ -30,6 +30,7 @@ struct mgmt_auth {
 	struct ash_holder holder;
 	struct ash_credentials *own;
 	char ca_fingerprint[ASH_FINGERPRINTS_TEXT + 1];
+	bool pinned_by_token;
 	struct refresh *refresh;
 	enum { JOIN_NONE, JOIN_AWAITS_LEADER, JOIN_LEADER_FOUND } join;
 	ev_tstamp retry_at;
@@ -54,6 +55,7 @@ struct ash_error mgmt_auth_open(struct ash_mgmt *m, const struct ash_mgmt_opts *
 		/* An empty or overlong fingerprint must mismatch, not select plaintext. */
 		snprintf(auth->ca_fingerprint, sizeof(auth->ca_fingerprint), "%s",
 			 *opts->ca_fingerprint ? opts->ca_fingerprint : "-");
+		auth->pinned_by_token = opts->pinned_by_token;
 	} else {
 		ash_holder_init(&auth->holder, opts);
 		auth->own = ash_holder_acquire(&auth->holder, &auth->last_err);
@@ -111,8 +113,10 @@ bool mgmt_auth_verify(struct mgmt_addr *a)
 			? "the MDM's certificate is not trusted: if the MDM has lost its state, "
 			  "replace or restore it; if the credentials belong to another cluster or "
 			  "missed a CA rotation, log in or enrol again"
-			: "the MDM's CA does not match: the token or fingerprint belongs to "
-			  "another cluster or predates a CA rotation; get a new token, or pass the fingerprint from `ashlar security status` as --ca-fingerprint");
+		: auth->pinned_by_token
+			? "the MDM's CA does not match: the token is mistyped, belongs to another cluster or predates a CA rotation; get a new token from `ashlar token create`"
+			: "the MDM's CA does not match: the fingerprint belongs to "
+			  "another cluster or predates a CA rotation; pass the fingerprint from `ashlar security status` as --ca-fingerprint");
 	return false;
 }
 

@@ -16,14 +16,28 @@ const char *ash_token_format(const struct ash_token *token, char text[ASH_TOKEN_
 	return text;
 }
 
+/* Also a byte order mark, and the no-break spaces of a mail. False if the rest is too long. */
+static bool drop_white_space(const char *text, char ret_text[ASH_TOKEN_TEXT])
+{
+	size_t length = 0;
+
+	for (text += strncmp(text, "\xef\xbb\xbf", 3) ? 0 : 3; *text && length < ASH_TOKEN_TEXT - 1;
+	     text++)
+		if (!strncmp(text, "\xc2\xa0", 2))
+			text++;
+		else if (!strchr(" \t\n\v\f\r", *text))
+			ret_text[length++] = *text;
+	ret_text[length] = '\0';
+	return !*text;
+}
+
 int ash_token_parse(const char *text, struct ash_token *ret_token)
 {
 	struct ash_token token = {0};
-	char kind[16], secret[33], rest;
+	char plain[ASH_TOKEN_TEXT], kind[16], secret[33], rest;
 
-	if (!strncmp(text, "\xef\xbb\xbf", 3))
-		text += 3;
-	if (sscanf(text, " ashlar1.%15[a-z].%64[0-9a-f].%32[0-9a-f]@%511s %c", kind,
+	if (!drop_white_space(text, plain) ||
+	    sscanf(plain, "ashlar1.%15[a-z].%64[0-9a-f].%32[0-9a-f]@%511[^@]%c", kind,
 		   token.ca_fingerprint, secret, token.mdms, &rest) != 4)
 		return -EINVAL;
 	token.kind = ash_identity_kind_parse(kind);

@@ -38,7 +38,7 @@ static const struct {
 	{FRONTEND, "post:backup-targets/*/verify post:restores*"},
 	{ADMIN, "*:backup-targets* *:tenants* *:classes*"},
 	{ADMIN | SECURITY, "*:peers*"},
-	{SUPER, "*:clock* post:servers/*replace* post:agents/*/accept"},
+	{SUPER, "*:clock* post:servers/*replace* post:servers/*remov* post:agents/*/accept"},
 	{SECURITY, "*:security* *:encryption* *:credentials* *:join-tokens* *:exceptions* "
 		   "*:syslog-servers* *:agents*"},
 	{FRONTEND, "*:volumes* *:deleted-volumes* *:snapshot-policies* *:transfers* *:sdcs* "

@@ -207,6 +207,7 @@ static const struct mdm_command *const commands[] = {
 		.names = {NAME(Operation, device, DEVICE)},
 		.resolve = admin_operation_resolve,
 		.prepare = admin_operation_prepare,
+		.check_leader = admin_operation_check,
 		.applied = admin_operation_applied),
 
 	/* Media and caches */

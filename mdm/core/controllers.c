@@ -28,6 +28,7 @@
 	X(regroup) \
 	X(leave) \
 	X(maintain) \
+	X(progress) /* after those that report work */ \
 	X(loss) \
 	X(fences) \
 	X(snapshots) \

@@ -3,6 +3,7 @@
 #ifndef ASHLAR_COMMON_MAP_DISKS_H
 #define ASHLAR_COMMON_MAP_DISKS_H
 
+#include "common/base/err.h"
 #include "common/map/agents/agent_roles.h"
 #include "proto/mgmt/objects.pb-c.h"
 
@@ -23,6 +24,9 @@ const Pb__Disk *ash_disk_find(const Pb__Inventory *inventory, const char *path,
 			      const ProtobufCBinaryData *name);
 /* For a device of the same server: by its label, or if it is up by its path or serial number. */
 bool ash_disk_holds(const Pb__Disk *disk, const Pb__Device *dev);
+/* Fails if a device or cache of @map may need it, or it is in use. @own: its server's SDS, or NULL.
+ */
+struct ash_error ash_disk_check_wipe(const Pb__Map *map, const Pb__Sds *own, const Pb__Disk *disk);
 /* What an exclusion records: the serial number, or a hash of server and slot. "" without both. */
 const char *ash_disk_key(const char *server, const Pb__Disk *disk, char text[ASH_DISK_KEY_TEXT]);
 /* That key, unless the disk is already excluded by its serial number. */

@@ -23,6 +23,13 @@ static inline bool ash_operation_is_rolling(const Pb__Operation *op)
 	return op->kind == ASH_PROCEDURE(RESTART) || op->kind == ASH_PROCEDURE(UPGRADE);
 }
 
+/* It may admit an MDM. */
+static inline bool ash_operation_retires_server(const Pb__Operation *op)
+{
+	return op->kind == ASH_PROCEDURE(SERVER_REPLACEMENT) ||
+	       op->kind == ASH_PROCEDURE(SERVER_REMOVAL);
+}
+
 #define ASH_OPERATION_TITLE 140
 
 /* Such as: replace device "sds1-d1". Returns @text. */
@@ -32,6 +39,14 @@ static inline char *ash_operation_title(const Pb__Operation *op, char text[ASH_O
 		snprintf(text, ASH_OPERATION_TITLE, "%s %.100s",
 			 op->kind == ASH_PROCEDURE(RESTART) ? "restart" : "upgrade",
 			 op->subject_name);
+	else if (op->kind == ASH_PROCEDURE(MAINTENANCE_ENTRY))
+		snprintf(text, ASH_OPERATION_TITLE, "put server \"%.100s\" into maintenance",
+			 op->subject_name);
+	else if (op->kind == ASH_PROCEDURE(MAINTENANCE_EXIT))
+		snprintf(text, ASH_OPERATION_TITLE, "take server \"%.100s\" out of maintenance",
+			 op->subject_name);
+	else if (op->kind == ASH_PROCEDURE(SERVER_REMOVAL))
+		snprintf(text, ASH_OPERATION_TITLE, "remove server \"%.100s\"", op->subject_name);
 	else
 		snprintf(text, ASH_OPERATION_TITLE, "replace %s \"%.100s\"",
 			 op->kind == ASH_PROCEDURE(DEVICE_REPLACEMENT) ? "device" : "server",

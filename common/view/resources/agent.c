@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Server agents, and the disks that they report. */
+#include "common/base/uuid.h"
 #include "common/map/agents/agent_roles.h"
 #include "common/map/agents/disks.h"
 #include "common/view/views.h"
@@ -219,6 +220,17 @@ static const Pb__Device *device_of(const struct ash_subject *s)
 	return NULL;
 }
 
+static json_t *label_use(const Pb__Disk *disk, const Pb__System *own, const char *also)
+{
+	char uuid[ASH_UUID_TEXT];
+
+	if (own->uuid.len == 16 && !memcmp(own->uuid.data, disk->system_uuid.data, 16))
+		return json_sprintf("%s of a device that was removed from this cluster%s",
+				    disk->detail, also);
+	return json_sprintf("%s of another cluster, %s%s", disk->detail,
+			    ash_uuid_format(disk->system_uuid.data, uuid), also);
+}
+
 static json_t *use(const struct ash_subject *s)
 {
 	const Pb__Device *device = device_of(s);
@@ -228,6 +240,9 @@ static json_t *use(const struct ash_subject *s)
 
 	if (device)
 		return json_sprintf("device %s%s", device->name, also);
+	if (!strcmp(disk->reason, "ashlar") && disk->system_uuid.len == 16 && s->facts->map &&
+	    s->facts->map->system)
+		return label_use(disk, s->facts->map->system, also);
 	if (ash_disk_lacks_only_serial(disk))
 		return json_sprintf("blank, but %s", disk->detail);
 	return json_sprintf("%s%s", *disk->reason ? disk->detail : "free", also);

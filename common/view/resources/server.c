@@ -107,6 +107,8 @@ ASH_GET(daemon_release, Pb__Daemon, ash_json_nonempty(release_of(o)));
 ASH_GET(daemon_object, Pb__Daemon,
 	ash_json_id(o->kind == DAEMON(GATEWAY) || o->kind == DAEMON(SDR) ? 0 : o->id));
 
+ASH_GET(maintenance, Pb__Server, json_boolean(o->hold && o->hold->maintenance));
+
 /* clang-format off */
 static const struct ash_attr daemon[] = {
 	{"kind", ASH_ATTR_CHOICE, "The program",
@@ -138,6 +140,8 @@ static const struct ash_attr server[] = {
 	{"cloned", ASH_ATTR_BOOL, "Several machines have its /etc/machine-id", .stored = "cloned"},
 	{"held", ASH_ATTR_BOOL, "It may be stopped, and counts as absent in safety checks", .get = held,
 	 ASH_GAUGE("held", "1 while the server is held")},
+	{"maintenance", ASH_ATTR_BOOL, "It is held for maintenance, until exit-maintenance",
+	 .get = maintenance, ASH_GAUGE("maintenance", "1 while the server is in maintenance")},
 	{"hold_seconds_left", ASH_ATTR_NUMBER, "Until the hold expires", ASH_UNIT_S, ASH_ATTR_NULLABLE,
 	 .stored = "hold.left_s"},
 	{"held_by", ASH_ATTR_TEXT, "Such as user:alice", .flags = ASH_ATTR_NULLABLE,
@@ -207,10 +211,11 @@ static const struct ash_attr step[] = {
 
 static const struct ash_attr operation[] = {
 	{"kind", ASH_ATTR_CHOICE, "What it does",
-	 .choices = "device-replacement|server-replacement|restart|upgrade", .stored = "kind"},
+	 .choices = "device-replacement|server-replacement|restart|upgrade|maintenance-entry|maintenance-exit|"
+		    "server-removal", .stored = "kind"},
 	{"state", ASH_ATTR_CHOICE, "The last three are final",
 	 .choices = "running|paused|succeeded|failed|cancelled", .stored = "state"},
-	{"subject_id", ASH_ATTR_ID, "The device or server that is replaced", .flags = ASH_ATTR_NULLABLE,
+	{"subject_id", ASH_ATTR_ID, "The device or server that it works on", .flags = ASH_ATTR_NULLABLE,
 	 .stored = "subject", .cli = "subject_id"},
 	{"subject", ASH_ATTR_TEXT, "Its name at the start, or the servers that are restarted", .stored = "subject_name"},
 	{"replacement", ASH_ATTR_TEXT, "The path of the new disk, the new server, or the release",

@@ -72,14 +72,19 @@ uint64_t progress_seconds(struct mdm_service *svc, const struct svc_work *w, uin
 	return w->done ? w->left * passed / w->done + 1 : 0;
 }
 
-bool progress_rebuild_is_blocked(struct mdm_service *svc, uint64_t pool)
+static bool has_unavailable_pg(const struct mdm_state *st, uint64_t pool)
 {
-	const struct mdm_rows *rows = mdm_rows(svc->st, pool);
+	const struct mdm_rows *rows = mdm_rows(st, pool);
 
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
 		if (rows->row[pg].last_count && !rows->row[pg].primary)
 			return true;
-	return svc_pool(svc, pool)->stuck;
+	return false;
+}
+
+bool progress_rebuild_is_blocked(struct mdm_service *svc, uint64_t pool)
+{
+	return has_unavailable_pg(svc->st, pool) || svc_pool(svc, pool)->stuck;
 }
 
 /* Of the groups that are not done yet, those under way are done in part. */
@@ -128,11 +133,30 @@ void progress_tell(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 		out->bytes_per_s = progress_rate(w);
 		out->waiting = why == SVC_REBUILD ? p->waits + p->stuck : 0;
 		/* The rate says nothing about PGs that cannot be copied now. */
-		if (why != SVC_REBUILD ||
-		    (out->waiting < left && !progress_rebuild_is_blocked(svc, pool->id)))
+		if (why == SVC_REBUILD
+			    ? out->waiting < left && !progress_rebuild_is_blocked(svc, pool->id)
+			    : !has_unavailable_pg(svc->st, pool->id))
 			out->seconds_left = progress_seconds(svc, w, out->bytes_left);
 		out->primaries_left = why == SVC_REBALANCE ? p->roles_off : 0;
 		q->work = mdm_list_grow(q->work, q->n_work);
 		q->work[q->n_work++] = out;
 	}
 }
+
+/* Nothing is copied from a PG that has no primary, so the work on an SDS of its pool cannot end. */
+static void withhold_estimates(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	for (size_t i = 0; i < q->n_work; i++) {
+		Pb__Work *w = q->work[i];
+		const Pb__Sds *sds =
+			w->seconds_left && !strncmp(w->object, "sds:", 4)
+				? mdm_find_name(svc->st, PB__KIND__KIND_SDS, w->object + 4, 0, NULL)
+				: NULL;
+
+		MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+			if (sds && dev->sds == sds->id && has_unavailable_pg(svc->st, dev->pool))
+				w->seconds_left = w->bytes_per_s = 0;
+	}
+}
+
+const struct controller progress_controller = {.report = withhold_estimates, .part = REPORT_DATA};

@@ -34,6 +34,7 @@ struct svc_outage {
 	struct ash_timer timer;
 	char last_leader[128]; /* address; kept until the state tells whether it is a manager */
 	bool seen_leader;      /* since this process started */
+	uint64_t started_ns;
 	uint64_t no_leader_ns; /* 0: a manager leads */
 	uint64_t ended_ns;     /* of the last outage that outlasted an election; 0: none */
 	bool announce;	       /* this leadership has not been reported yet */
@@ -404,10 +405,22 @@ uint64_t outage_ended_ns(struct mdm_service *svc)
 	return outlasts_election(o) ? svc_now(svc) : o->ended_ns;
 }
 
+void outage_describe(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	const struct svc_outage *o = svc->outage;
+	uint64_t since_ns = o->seen_leader ? o->no_leader_ns : o->started_ns;
+
+	if (svc_serves(svc) || (o->seen_leader && !since_ns))
+		return;
+	q->leaderless_s = (uint32_t)((svc_now(svc) - since_ns) / (1000 * SVC_MS));
+	q->started_leaderless = !o->seen_leader;
+}
+
 void outage_init(struct mdm_service *svc)
 {
 	svc->outage = ash_xcalloc(1, sizeof(*svc->outage));
 	svc->outage->svc = svc;
+	svc->outage->started_ns = svc_now(svc);
 	svc->outage->timer.fn = on_timer;
 	if (svc->port->peers)
 		on_timer(&svc->outage->timer);

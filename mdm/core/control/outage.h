@@ -19,5 +19,7 @@ void outage_role(struct mdm_service *svc, bool was_leader);
 uint64_t outage_ended_ns(struct mdm_service *svc);
 /* The local notice, if it is newer than *@cursor, which is then advanced. Borrowed. */
 const Pb__Event *outage_next_notice(const struct mdm_service *svc, uint64_t *cursor);
+/* For a status: since when this MDM has known no leader. */
+void outage_describe(struct mdm_service *svc, Pb__QueryReply *q);
 
 #endif

@@ -14,6 +14,7 @@
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/loss_health.h"
+#include "mdm/core/control/outage.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/control/sideline.h"
@@ -761,6 +762,7 @@ static void add_status(struct report *r)
 	controllers_report(r->svc, REPORT_SERVICES, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
+	outage_describe(r->svc, r->q);
 	if (!r->svc->leader)
 		mdm_reason_add(r->q, MDM_WARNING, "MDM_NOT_LEADER", NULL, NULL,
 			       "this MDM is not the leader and has no usage data%s%s",

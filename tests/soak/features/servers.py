@@ -23,7 +23,8 @@ WITH_MDM = ["host1", "host2", "host3"]
 
 
 def newest(soak: Soak) -> dict:
-    return soak.query("operation", "list")["operations"][-1]
+    """A server's maintenance may end while a replacement runs."""
+    return [each for each in soak.query("operation", "list")["operations"] if "maintenance" not in each["kind"]][-1]
 
 
 def is_calm(soak: Soak) -> bool:
@@ -48,7 +49,7 @@ def begin_outage(soak: Soak, finish: Callable[[], None], steps: tuple[int, int],
 
 @action(0.5, when=is_calm, fault=True)
 def reboot_held_server(soak: Soak) -> None:
-    """Follows the manual."""
+    """As scripts for earlier releases do."""
     soak.wait_in_sync()
     held, other = soak.rng.sample(WITH_MDM, 2)
     nodes = {node["kind"]: name for name, node in soak.cluster.data()["nodes"].items()
@@ -69,6 +70,29 @@ def reboot_held_server(soak: Soak) -> None:
     soak.down |= set(nodes.values())
     soak.cluster.control("stop", *reversed(nodes.values()))
     begin_outage(soak, finish, (8, 30), ("SDS_MAINTENANCE",))
+
+
+@action(0.5, when=is_calm, fault=True)
+def reboot_server_in_maintenance(soak: Soak) -> None:
+    """Follows the manual."""
+    soak.wait_in_sync()
+    server, other = soak.rng.sample(WITH_MDM, 2)
+    nodes = [name for name, node in soak.cluster.data()["nodes"].items()
+             if node["machine"] == server and node["kind"] in DAEMONS]
+    soak.log(f"  ashlar server enter-maintenance {server}")
+    done = soak.attempt("server", "enter-maintenance", server)
+    if done.returncode == 1 and re.search(f"{NEEDED}|already ending the maintenance", done.stderr):
+        raise Refused(done.stderr.strip())
+    soak.result(done)
+    soak.must_refuse("cannot stop", "server", "enter-maintenance", other)
+
+    def finish() -> None:
+        soak.start(*nodes)
+        soak.ashlar("server", "exit-maintenance", server, "--no-wait")
+        soak.wait("the hold to end", lambda: not soak.query("server", "show", server)["held"])
+    soak.down |= set(nodes)
+    soak.cluster.control("stop", *reversed(nodes))
+    begin_outage(soak, finish, (8, 30), ("SDS_MAINTENANCE", "SERVER_HELD"))
 
 
 @watch

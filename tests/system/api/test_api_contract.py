@@ -55,7 +55,7 @@ CHANGERS = {
 # Exceptions and other collections, by METHOD:PATH. The first match counts.
 ALLOWED = {
     "POST:/targets/actions/generate-secret": EVERYONE,
-    "POST:/servers/*replace* POST:/agents/*/accept": SUPER,
+    "POST:/servers/*replace* POST:/servers/*remov* POST:/agents/*/accept": SUPER,
     "POST:/agents/*/set-mdm-count POST:/agents/*/upload-release": ADMIN,
     "GET:/directories* GET:/directory-grants*": ADMIN | SECURITY,
     "*:/directories* *:/directory-grants*": SECURITY,

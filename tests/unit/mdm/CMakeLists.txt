@@ -51,6 +51,8 @@ ashlar_unit_test(test_mdm_drill_schedules SOURCES test_drill_schedules.c drill_d
 ashlar_unit_test(test_mdm_rolling SOURCES test_rolling.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_servers SOURCES test_servers.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_operations SOURCES test_operations.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_server_upkeep SOURCES test_server_upkeep.c server_desk.c moves.c desk.c cmd.c
+  LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_shutdown SOURCES test_shutdown.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_leader_site SOURCES test_leader_site.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_clock SOURCES test_clock.c desk.c cmd.c LIBS ashlar_mdm_core)

@@ -17,12 +17,15 @@ const TITLES = {
   "server-replacement": "Replacement of server",
   restart: "Restart of",
   upgrade: "Upgrade of",
+  "maintenance-entry": "Start of the maintenance of server",
+  "maintenance-exit": "End of the maintenance of server",
+  "server-removal": "Removal of server",
 };
 
 const titleOf = ({ kind, subject }: v1.ClusterOperation) => `${TITLES[kind]} ${displayName(subject)}`;
 
 function controlsOf({ id, kind, state }: v1.ClusterOperation) {
-  const right = kind === "server-replacement" ? "superuser" : "backend";
+  const right = kind === "server-replacement" || kind === "server-removal" ? "superuser" : "backend";
   const rolling = kind === "restart" || kind === "upgrade";
   const stops = rolling ? "The current server leaves maintenance, and is released." : undefined;
   const control = (label: string, verb: string, effect: string) =>

@@ -223,6 +223,24 @@ static const struct ash_attr upgrade_params[] = {
 };
 
 #define REPLACE "operation.op=OPERATION_REPLACE_SERVER operation.old_server=$id"
+#define REMOVE "operation.op=OPERATION_REMOVE_SERVER operation.old_server=$id"
+#define FLAG(name, help, field) {name, ASH_ATTR_BOOL, help, ASH_DEFAULT(false), .input = (field)}
+
+static const struct ash_attr enter_params[] = {
+	FLAG("protected", "Build an extra replica of its data first", "operation.protect"),
+	FLAG("force", "Even if another fault unit is in maintenance", "operation.force"),
+	{0},
+};
+
+static const struct ash_attr exit_params[] = {
+	FLAG("force", "Do not wait for its daemons; a missing SDS is rebuilt elsewhere", "operation.force"),
+	{0},
+};
+
+static const struct ash_attr remove_params[] = {
+	FLAG("force", "Remove its SDS without draining; its PGs become degraded", "operation.force"),
+	{0},
+};
 
 static const struct v1_action server_actions[] = {
 	{"can-stop", "Check whether all data, the MDM quorum and all targets stay available without it",
@@ -245,6 +263,22 @@ static const struct v1_action server_actions[] = {
 	 replace_params, REPLACE " operation.dry_run=1", ASH_GATE_SERVERS, .finish = show_plan,
 	 .result = ASH_ATTRS({"steps", ASH_ATTR_TEXT, "In order", .flags = ASH_ATTR_LIST}),
 	 .id = "planServerReplacement"},
+	{"enter-maintenance", "Hold it, and move I/O, targets and the MDM leadership off it; it can be "
+	 "stopped when the operation succeeds", enter_params,
+	 "operation.op=OPERATION_ENTER_MAINTENANCE operation.old_server=$id", ASH_GATE_OPERATORS,
+	 .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation,
+	 .id = "enterServerMaintenance"},
+	{"exit-maintenance", "Wait for its daemons, return it to service, and resynchronize its replicas",
+	 exit_params, "operation.op=OPERATION_EXIT_MAINTENANCE operation.old_server=$id",
+	 ASH_GATE_OPERATORS, .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation,
+	 .id = "exitServerMaintenance"},
+	{"remove", "Move its data and its MDM to other servers, and revoke its daemons; it may be dead",
+	 remove_params, REMOVE, ASH_GATE_OPERATORS, .finish = v1_name_cluster_operation,
+	 .returns = &v1_cluster_operation},
+	{"plan-removal", "List the steps of a removal", remove_params, REMOVE " operation.dry_run=1",
+	 ASH_GATE_OPERATORS, .finish = show_plan,
+	 .result = ASH_ATTRS({"steps", ASH_ATTR_TEXT, "In order", .flags = ASH_ATTR_LIST}),
+	 .id = "planServerRemoval"},
 	{"restart", "Restart the daemons of the servers that have agents, one server at a time",
 	 restart_params, "operation.op=OPERATION_RESTART", ASH_GATE_AGENTS, .collection = true,
 	 .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation, .id = "restartServers"},

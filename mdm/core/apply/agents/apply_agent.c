@@ -90,9 +90,10 @@ static struct ash_error check_reinstalled(const struct mdm_state *st, const Pb__
 	if (ash_failed(&err))
 		return err;
 	if (!c.sds || agent->adopted)
-		return ash_error_invalid("reinstalled",
-					 "server \"%s\" has no SDS of its name to take over",
-					 agent->name);
+		return ash_error_invalid(
+			"reinstalled",
+			"server \"%s\" has no SDS of its name to take over; to add it as a new server, run `ashlar server accept %s`",
+			agent->name, agent->name);
 	cmd.c_case = PB__COMMAND__C_SDS_REINSTALL;
 	cmd.sds_reinstall = &c;
 	return mdm_check(st, &cmd);
@@ -429,17 +430,22 @@ static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 }
 
 /* request/agents/svc_agent_quorum.c replaces its MDM. */
+static void start_afresh(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdAgent *c)
+{
+	for (size_t i = agent->n_daemons; i-- > 0;)
+		if (!ash_agent_role_is_optional(agent->daemons[i]->role))
+			MDM_LIST_DROP(agent, daemons, agent->daemons[i]);
+	revoke_named(st, ASH_ID_GATEWAY, agent->name);
+	agent->former_mdm = agent->mdm_eligible ? c->former_mdm : 0;
+}
+
 static void take_over(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdAgent *c)
 {
 	char address[MDM_AGENT_ADDRESS_TEXT];
 	Pb__CmdSdsReinstall sds = takeover(st, agent, address);
 
 	mdm_verb_sds_reinstall.apply(st, &sds, &(struct mdm_result){0});
-	for (size_t i = agent->n_daemons; i-- > 0;)
-		if (!ash_agent_role_is_optional(agent->daemons[i]->role))
-			MDM_LIST_DROP(agent, daemons, agent->daemons[i]);
-	revoke_named(st, ASH_ID_GATEWAY, agent->name);
-	agent->former_mdm = agent->mdm_eligible ? c->former_mdm : 0;
+	start_afresh(st, agent, c);
 	agent->domain = mdm_sds(st, sds.sds)->domain;
 	agent->fault_set = mdm_sds(st, sds.sds)->fault_set;
 }
@@ -454,6 +460,8 @@ static void accept_server(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdA
 	agent->fault_set = c->fault_set;
 	if (c->reinstalled)
 		take_over(st, agent, c);
+	else if (c->former_mdm)
+		start_afresh(st, agent, c);
 	sds.role = ASH_AGENT_ROLE(SDS);
 	sds.name = agent->name;
 	sds.pending = true;

@@ -4,8 +4,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/clean.h"
 #include "mdm/core/apply/agents/servers.h"
 #include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/targets/targets.h"
+#include "mdm/core/state/targets/targets.h"
 
 #define OP MDM_OPERATION_OP
 #define STATE ASH_PROCEDURE_STATE
@@ -41,11 +44,9 @@ static void rewind_turn(Pb__Operation *op)
 	}
 }
 
-/* A restart that stops must not keep the cluster from repairing itself. */
-static void give_server_back(struct mdm_state *st, Pb__Operation *op)
+static void end_maintenance(struct mdm_state *st, uint64_t id)
 {
-	const Pb__Sds *sds = mdm_sds(st, mdm_operation_maintains(op, ash_operation_step(op)));
-	Pb__Hold *hold = mdm_operation_hold(st, op);
+	const Pb__Sds *sds = mdm_sds(st, id);
 	Pb__CmdMaintain c = PB__CMD_MAINTAIN__INIT;
 
 	if (sds && mdm_sds_is_away(sds)) {
@@ -53,6 +54,36 @@ static void give_server_back(struct mdm_state *st, Pb__Operation *op)
 		c.id = sds->id;
 		mdm_verb_maintain.apply(st, &c, &(struct mdm_result){0});
 	}
+}
+
+/* An entry that fails or is cancelled takes back what its own commands have done. */
+static void undo_entry(struct mdm_state *st, const Pb__Operation *op)
+{
+	for (size_t i = op->n_steps; i-- > 0;) {
+		const Pb__OperationStep *step = op->steps[i];
+		Pb__CmdTargetNode resume = PB__CMD_TARGET_NODE__INIT;
+
+		resume.op = PB__TARGET_NODE_OP__NODE_RESUME;
+		resume.sdc = step->result;
+		if (!step->result)
+			continue;
+		if (step->kind == ASH_STEP(ENTER_MAINTENANCE))
+			end_maintenance(st, step->result);
+		else if (step->kind == ASH_STEP(DRAIN_TARGET_NODE) &&
+			 mdm_target_node(st, resume.sdc))
+			mdm_verb_target_node.apply(st, &resume, &(struct mdm_result){0});
+		else if (step->kind == ASH_STEP(BEGIN_HOLD) && mdm_maintenance_hold(st, op))
+			mdm_hold_end(st, mdm_maintenance_hold(st, op),
+				     "ended because its operation has stopped");
+	}
+}
+
+/* A restart that stops must not keep the cluster from repairing itself. */
+static void give_server_back(struct mdm_state *st, Pb__Operation *op)
+{
+	Pb__Hold *hold = mdm_operation_hold(st, op);
+
+	end_maintenance(st, mdm_operation_maintains(op, ash_operation_step(op)));
 	if (hold)
 		mdm_hold_end(st, hold, "ended because its operation has stopped");
 	if (!ash_operation_has_ended(op))
@@ -86,9 +117,30 @@ static void set_state(struct mdm_state *st, Pb__Operation *op, Pb__ProcedureStat
 		     "is paused: ", reason);
 	if (state != STATE(RUNNING) && ash_operation_is_rolling(op) && ash_operation_step(op))
 		give_server_back(st, op);
+	if (state > STATE(SUCCEEDED) && op->kind == ASH_PROCEDURE(MAINTENANCE_ENTRY))
+		undo_entry(st, op);
 }
 
 /* ---------------------------------------------------------------- start */
+
+static bool is_of_one_server(const Pb__Operation *op)
+{
+	return op->kind != ASH_PROCEDURE(DEVICE_REPLACEMENT) && !ash_operation_is_rolling(op);
+}
+
+static const char *activity_of(const Pb__Operation *op)
+{
+	switch (op->kind) {
+	case ASH_PROCEDURE(MAINTENANCE_ENTRY):
+		return "beginning the maintenance of";
+	case ASH_PROCEDURE(MAINTENANCE_EXIT):
+		return "ending the maintenance of";
+	case ASH_PROCEDURE(SERVER_REMOVAL):
+		return "removing";
+	default:
+		return "replacing";
+	}
+}
 
 static struct ash_error check_start(const struct mdm_state *st, const Pb__Operation *plan)
 {
@@ -100,16 +152,17 @@ static struct ash_error check_start(const struct mdm_state *st, const Pb__Operat
 	if (ash_operation_is_rolling(plan) && mdm_operation_rolling(st))
 		return mdm_check_no_rolling(st);
 	MDM_EACH_UNFINISHED(st, op) {
-		bool overlaps = op->kind == plan->kind && op->subject == plan->subject;
+		bool overlaps = op->subject && op->subject == plan->subject &&
+				is_of_one_server(op) == is_of_one_server(plan);
 
 		for (size_t i = 0; i < plan->n_claims; i++)
 			overlaps |= mdm_operation_claiming(st, plan->claims[i]) == op;
 		if (overlaps)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"operation %" PRIu64 " is already replacing \"%s\"; "
+				"operation %" PRIu64 " is already %s \"%s\"; "
 				"wait for it, or run `ashlar operation cancel %" PRIu64 "`",
-				op->id, op->subject_name, op->id);
+				op->id, activity_of(op), op->subject_name, op->id);
 		unfinished++;
 	}
 	if (unfinished >= MDM_OPERATIONS_UNFINISHED_MAX)
@@ -193,6 +246,16 @@ static void pass_site_on(struct mdm_state *st, const Pb__OperationStep *step)
 		mdm_verb_site.apply(st, &c, &(struct mdm_result){0});
 }
 
+/* The exit resumes only these, and not a node that an administrator had drained. */
+static void note_drain(Pb__Hold *hold, uint64_t node)
+{
+	for (size_t i = 0; i < hold->n_drained; i++)
+		if (hold->drained[i] == node)
+			return;
+	hold->drained = ash_xrealloc(hold->drained, (hold->n_drained + 1) * sizeof(*hold->drained));
+	hold->drained[hold->n_drained++] = node;
+}
+
 void mdm_step_issued(struct mdm_state *st, const Pb__StepClaim *claim, uint64_t result)
 {
 	Pb__Operation *op = mdm_operation(st, claim->operation);
@@ -202,6 +265,9 @@ void mdm_step_issued(struct mdm_state *st, const Pb__StepClaim *claim, uint64_t 
 	step->result = result;
 	if (step->mdm && *step->name)
 		pass_site_on(st, step);
+	if (op->kind == ASH_PROCEDURE(MAINTENANCE_ENTRY) &&
+	    step->kind == ASH_STEP(DRAIN_TARGET_NODE) && mdm_maintenance_hold(st, op))
+		note_drain(mdm_maintenance_hold(st, op), step->object);
 	if ((step->kind == ASH_STEP(REMOVE_DEVICE) && !mdm_device(st, step->object)) ||
 	    (step->kind == ASH_STEP(REMOVE_SDS) && !mdm_sds(st, step->object)))
 		skip_drain(op, step->object);
@@ -210,6 +276,7 @@ void mdm_step_issued(struct mdm_state *st, const Pb__StepClaim *claim, uint64_t 
 static void advance(struct mdm_state *st, Pb__Operation *op, const Pb__CmdOperation *c)
 {
 	Pb__OperationStep *step = ash_operation_step(op);
+	Pb__Hold *hold;
 
 	step->state = c->manual	   ? ASH_STEP_STATE(MANUAL)
 		      : *c->reason ? ASH_STEP_STATE(SKIPPED)
@@ -219,20 +286,31 @@ static void advance(struct mdm_state *st, Pb__Operation *op, const Pb__CmdOperat
 	if (ash_operation_step(op))
 		return;
 	set_state(st, op, STATE(SUCCEEDED), "", 0);
-	if (op->kind == ASH_PROCEDURE(SERVER_REPLACEMENT) && mdm_hold(st, op->subject))
-		mdm_hold_end(st, mdm_hold(st, op->subject),
-			     "ended because the server was replaced");
+	hold = mdm_hold(st, op->subject) ?: mdm_maintenance_hold(st, op);
+	if (ash_operation_retires_server(op) && hold)
+		mdm_hold_end(st, hold,
+			     op->kind == ASH_PROCEDURE(SERVER_REMOVAL)
+				     ? "ended because the server was removed"
+				     : "ended because the server was replaced");
 }
 
-/* A device replacement is simply repeated. Any other waits, and tries the step again on resume. */
+/* Whether the command that started @op is simply repeated, since nothing remains to be finished. */
+static bool fails_if_refused(const Pb__Operation *op)
+{
+	return op->kind == ASH_PROCEDURE(DEVICE_REPLACEMENT) ||
+	       op->kind == ASH_PROCEDURE(MAINTENANCE_ENTRY) ||
+	       (op->kind == ASH_PROCEDURE(SERVER_REMOVAL) &&
+		ash_operation_step(op)->kind == ASH_STEP(REMOVE_SDS));
+}
+
+/* An operation that does not fail waits, and tries the step again on resume. */
 static void refuse_step(struct mdm_state *st, Pb__Operation *op, struct ash_error err)
 {
 	Pb__OperationStep *step = ash_operation_step(op);
 
 	mdm_operation_explain(op, step, &err);
-	set_state(st, op,
-		  op->kind == ASH_PROCEDURE(DEVICE_REPLACEMENT) ? STATE(FAILED) : STATE(PAUSED),
-		  err.message, err.code);
+	set_state(st, op, fails_if_refused(op) ? STATE(FAILED) : STATE(PAUSED), err.message,
+		  err.code);
 	step->state = ASH_STEP_STATE(PENDING);
 	step->result = 0;
 }
@@ -310,6 +388,9 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	case OP(REPLACE_SERVER):
 	case OP(RESTART):
 	case OP(UPGRADE):
+	case OP(ENTER_MAINTENANCE):
+	case OP(EXIT_MAINTENANCE):
+	case OP(REMOVE_SERVER):
 		return check_start(st, c->plan);
 	case OP(PAUSE):
 	case OP(RESUME):

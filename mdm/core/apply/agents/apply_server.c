@@ -61,15 +61,15 @@ static void take_hold(struct mdm_state *st, const Pb__CmdServer *c)
 	char text[500], length[ASH_QUANTITY_TEXT];
 
 	/* Two scripts may act under one name. */
-	if (hold && hold->until_ms > until_ms)
+	if (hold && hold->until_ms > until_ms && !c->hold->maintenance)
 		return;
 	if (hold)
 		MDM_LIST_DROP(all, holds, hold);
 	hold = MDM_LIST_ADD(all, holds, c->hold);
-	hold->until_ms = until_ms;
+	hold->until_ms = hold->maintenance ? INT64_MAX : until_ms;
 	snprintf(text, sizeof(text), "server \"%s\" is held for %s by %s%s%s", hold->server_name,
-		 ash_duration_format(c->hold_s, length), hold->held_by, *hold->reason ? ": " : "",
-		 hold->reason);
+		 hold->maintenance ? "maintenance" : ash_duration_format(c->hold_s, length),
+		 hold->held_by, *hold->reason ? ": " : "", hold->reason);
 	tell(st, PB__SEVERITY__SEV_INFO, "SERVER_HELD", hold, text);
 }
 
@@ -125,6 +125,9 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	const Pb__Hold *hold = c->hold ? mdm_hold(st, c->hold->server) : NULL;
 	bool foreign = hold && strcmp(hold->held_by, c->hold->held_by) != 0;
 
+	if (hold && hold->maintenance &&
+	    (c->op == OP(HOLD) || (c->op == OP(RELEASE) && !mdm_hold_operation(c->hold))))
+		return mdm_hold_refusal(hold);
 	if (foreign && (c->op == OP(HOLD) || (c->op == OP(RELEASE) && mdm_hold_operation(hold))))
 		return mdm_hold_refusal(hold);
 	switch (c->op) {

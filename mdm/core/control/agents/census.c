@@ -448,7 +448,7 @@ static void complete(struct survey *v, Pb__Server *server)
 	}
 	server->operation = op ? op->id : 0;
 	server->hold = ash_pb_clone(hold);
-	if (hold) {
+	if (hold && !hold->maintenance) {
 		int64_t left_ms = hold->until_ms - mdm_hold_time(st, svc_unix_ms(v->svc));
 
 		server->hold->left_s = left_ms > 0 ? (uint32_t)((left_ms + 999) / 1000) : 0;

@@ -216,6 +216,13 @@ static void servers_health(struct mdm_service *svc, Pb__QueryReply *q)
 		const Pb__Hold *hold = records->holds[i];
 		const Pb__Operation *op = mdm_operation_rolling(svc->st);
 
+		if (hold->maintenance) {
+			mdm_reason_add(
+				q, MDM_WARNING, "SERVER_HELD", "server", hold->server_name,
+				"server \"%s\" is in maintenance; when it is back, run `ashlar server exit-maintenance %s`",
+				hold->server_name, hold->server_name);
+			continue;
+		}
 		if (op && mdm_operation_hold(svc->st, op) == hold) {
 			mdm_reason_add(
 				q, MDM_WARNING, "SERVER_HELD", "server", hold->server_name,

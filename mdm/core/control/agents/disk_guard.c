@@ -106,57 +106,6 @@ struct ash_error disk_guard_format(struct mdm_service *svc, const struct disk_fo
 
 /* ---------------------------------------------------------------- wiping */
 
-/*
- * For a disk whose label may be damaged, or hidden in a partition or under LUKS. It may have been
- * moved here from another server. A cache's disk is not known by its serial number.
- */
-static bool may_hold(const Pb__Sds *own, const Pb__Disk *disk, const Pb__Device *dev)
-{
-	const Pb__Disk recorded = {.serial = dev->serial};
-	bool comparable = !ash_disk_is_anonymous(disk) && !ash_disk_is_anonymous(&recorded);
-
-	if (comparable && ash_disk_serial_may_match(disk->serial, dev->serial))
-		return true;
-	return own && dev->sds == own->id && (!comparable || own->n_caches);
-}
-
-static struct ash_error check_devices(const struct mdm_state *st, const Pb__Sds *own,
-				      const Pb__Disk *disk)
-{
-	bool labelled = disk->device_uuid.len || disk->cache_uuid.len;
-
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		bool local = own && dev->sds == own->id;
-
-		if ((local || disk->device_uuid.len) && ash_disk_holds(disk, dev))
-			return ash_error_make(
-				ASH_E_IN_USE,
-				"it holds device \"%s\"; first run `ashlar device remove %s --wait`",
-				dev->name, dev->name);
-		if (!labelled && dev->state != PB__DEVICE_STATE__DEVICE_UP &&
-		    may_hold(own, disk, dev))
-			return ash_error_make(
-				ASH_E_IN_USE,
-				"it may hold device \"%s\", which is not up; bring that back or remove it first",
-				dev->name);
-	}
-	return ash_error_ok();
-}
-
-static struct ash_error check_caches(const struct mdm_state *st, const Pb__Sds *own,
-				     const Pb__Disk *disk)
-{
-	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
-		for (size_t i = 0; i < sds->n_caches; i++)
-			if (mdm_bytes_equal(&sds->caches[i]->uuid, &disk->cache_uuid) ||
-			    (sds == own && ash_disk_is_at(disk, sds->caches[i]->path)))
-				return ash_error_make(
-					ASH_E_IN_USE,
-					"it is a cache of SDS \"%s\"; see `ashlar cache remove --help`",
-					sds->name);
-	return ash_error_ok();
-}
-
 struct ash_error disk_guard_wipe(struct mdm_service *svc, const Pb__Agent *agent, uint64_t tag,
 				 const Pb__Disk **ret_disk)
 {
@@ -166,6 +115,7 @@ struct ash_error disk_guard_wipe(struct mdm_service *svc, const Pb__Agent *agent
 			?: mdm_find_name(svc->st, PB__KIND__KIND_SDS, agent->name, 0, NULL);
 	const Pb__Inventory *inventory = agent_inventory(svc, agent);
 	const Pb__Disk *disk = NULL;
+	Pb__Map map = PB__MAP__INIT;
 	struct ash_error err;
 
 	for (size_t i = 0; inventory && i < inventory->n_disks; i++)
@@ -178,12 +128,11 @@ struct ash_error disk_guard_wipe(struct mdm_service *svc, const Pb__Agent *agent
 			agent->name);
 	if (mdm_disk_is_excluded(svc->st, agent, disk))
 		return excluded(agent, disk);
-	err = check_devices(svc->st, own, disk);
-	if (!ash_failed(&err))
-		err = check_caches(svc->st, own, disk);
-	if (!ash_failed(&err) && !ash_disk_is_addable(disk) &&
-	    !ash_disk_reason_is_data(disk->reason))
-		err = ash_error_make(ASH_E_IN_USE, "%.200s", disk->detail);
+	map.devices = (Pb__Device **)svc->st->table[PB__KIND__KIND_DEVICE].obj;
+	map.n_devices = svc->st->table[PB__KIND__KIND_DEVICE].count;
+	map.sdss = (Pb__Sds **)svc->st->table[PB__KIND__KIND_SDS].obj;
+	map.n_sdss = svc->st->table[PB__KIND__KIND_SDS].count;
+	err = ash_disk_check_wipe(&map, own, disk);
 	if (!ash_failed(&err) && is_seen_elsewhere(svc, inventory, disk))
 		err = ash_error_make(ASH_E_IN_USE,
 				     "another server has a disk with its serial number");

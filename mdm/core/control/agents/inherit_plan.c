@@ -23,7 +23,7 @@
 	({                                                                                         \
 		Pb__OperationStep *step_ =                                                         \
 			plan_step((x)->c->plan, ASH_STEP(kind), object, __VA_ARGS__);              \
-		step_->server = (x)->new->id;                                                      \
+		step_->server = ((x)->new ?: (x)->old)->id;                                        \
 		step_;                                                                             \
 	})
 

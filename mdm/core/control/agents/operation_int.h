@@ -30,6 +30,7 @@ struct step_context {
 
 /**
  * struct exchange - a server replacement that is being planned.
+ * @new: in a removal, the server that takes over the MDM, or NULL.
  * @model: the first SDS of @old. @old_mdm: its MDM. Either may be NULL.
  * @heir: the SDS of @new, if @model exists. @added: its object, if it has one.
  * @new_node: the target node of @new, or the client that is to become it; or NULL.
@@ -44,6 +45,14 @@ struct exchange {
 	const Pb__Daemon *heir, *new_node;
 };
 
+#define OLD_STEP(x, kind, object, ...)                                                             \
+	({                                                                                         \
+		Pb__OperationStep *step_ =                                                         \
+			plan_step((x)->c->plan, ASH_STEP(kind), object, __VA_ARGS__);              \
+		step_->server = (x)->old->id;                                                      \
+		step_;                                                                             \
+	})
+
 /* operation_plan.c */
 Pb__Operation *plan_begin(Pb__CmdOperation *c, Pb__ProcedureKind kind);
 Pb__OperationStep *plan_step(Pb__Operation *op, Pb__StepKind kind, uint64_t object, const char *fmt,
@@ -52,6 +61,31 @@ Pb__OperationStep *plan_step(Pb__Operation *op, Pb__StepKind kind, uint64_t obje
 void plan_on_heir(const struct exchange *x, Pb__OperationStep *step);
 const char *plan_heir_name(const struct exchange *x);
 bool plan_moves_disk(const Pb__CmdOperation *c, uint64_t device);
+void plan_claim(Pb__Operation *op, uint64_t id);
+/* The accepted agent of @server, or NULL. */
+const Pb__Agent *plan_agent_of(const struct exchange *x, const Pb__Server *server);
+/* Sets @x->old_mdm. */
+struct ash_error plan_find_mdm(struct exchange *x);
+bool plan_can_start_mdm(const struct exchange *x, const Pb__Agent *agent);
+/* Moves the old server's MDM, if it has one, to the new server. */
+struct ash_error plan_mdm(const struct exchange *x);
+/* Of five members, the one that leaves with the old MDM: two managers and a tie-breaker remain. */
+const Pb__MdmMember *plan_partner_of(const struct exchange *x);
+void plan_mdm_pair_removal(const struct exchange *x, const Pb__MdmMember *partner);
+Pb__OperationStep *plan_sds_removal(const struct exchange *x, const Pb__Sds *sds);
+void plan_target_node_removal(const struct exchange *x, const Pb__Daemon *d);
+void plan_revocation(const struct exchange *x, const Pb__Daemon *d);
+void plan_role_revocations(const struct exchange *x);
+/* Only if the old server is, or is not, @running. */
+void plan_agent_removal(const struct exchange *x, bool running);
+
+/* maintenance.c */
+struct step_verdict maintenance_begin_hold(const struct step_context *x);
+struct step_verdict maintenance_end_hold(const struct step_context *x);
+struct step_verdict maintenance_hand_over(const struct step_context *x);
+struct step_verdict maintenance_confirm_stop(const struct step_context *x);
+struct step_verdict maintenance_await_daemons(const struct step_context *x);
+struct step_verdict maintenance_resume_target_node(const struct step_context *x);
 
 /* inherit_plan.c, in the order of the calls. The check resolves the request's names. */
 struct ash_error inherit_check(struct exchange *x);

@@ -20,7 +20,7 @@ Pb__Operation *plan_begin(Pb__CmdOperation *c, Pb__ProcedureKind kind)
 	return c->plan;
 }
 
-static void claim(Pb__Operation *op, uint64_t id)
+void plan_claim(Pb__Operation *op, uint64_t id)
 {
 	op->claims = ash_xrealloc(op->claims, (op->n_claims + 1) * sizeof(*op->claims));
 	op->claims[op->n_claims++] = id;
@@ -79,7 +79,7 @@ struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation
 	op->subject = old->id;
 	mdm_set_string(&op->subject_name, old->name);
 	mdm_set_string(&op->replacement, c->path);
-	claim(op, old->id);
+	plan_claim(op, old->id);
 	if (!same_path)
 		add_disk(svc->st, c, old, c->path)->sds = old->sds;
 	plan_step(op, ASH_STEP(REMOVE_DEVICE), old->id, "remove device \"%s\"", old->name)->force =
@@ -311,11 +311,11 @@ static struct ash_error plan_storage(const struct exchange *x)
 	MDM_EACH(x->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		if (ash_failed(&err) || !runs_sds(x->old, dev->sds))
 			continue;
-		claim(x->c->plan, dev->id);
+		plan_claim(x->c->plan, dev->id);
 		err = check_old_device(x, dev);
 	}
 	if (x->added)
-		claim(x->c->plan, x->added->id);
+		plan_claim(x->c->plan, x->added->id);
 	return err;
 }
 
@@ -330,7 +330,7 @@ static void move_address(char **address, const char *host)
 	mdm_set_string(address, moved);
 }
 
-static const Pb__Agent *agent_of(const struct exchange *x, const Pb__Server *server)
+const Pb__Agent *plan_agent_of(const struct exchange *x, const Pb__Server *server)
 {
 	MDM_EACH_AGENT(x->st, agent)
 		if (agent->accepted && agent_runs_on(x->st, agent, server))
@@ -338,17 +338,24 @@ static const Pb__Agent *agent_of(const struct exchange *x, const Pb__Server *ser
 	return NULL;
 }
 
-/* The new server's agent, if that is to start the MDM. An earlier attempt may have assigned it. */
+/* An earlier attempt may have assigned it. */
+bool plan_can_start_mdm(const struct exchange *x, const Pb__Agent *agent)
+{
+	const Pb__AgentDaemon *d = ash_agent_daemon(agent, ASH_AGENT_ROLE(MDM));
+	bool tie_breaker = x->old_mdm->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
+
+	return agent->mdm_eligible && (d ? d->pending && d->tie_breaker == tie_breaker
+					 : agent_can_take(x->svc, agent, ASH_AGENT_ROLE(MDM)));
+}
+
+/* The new server's agent, if that is to start the MDM. */
 static const Pb__Agent *plan_mdm_start(const struct exchange *x, const Pb__MdmMember *old)
 {
-	const Pb__Agent *agent = x->c->mdm ? NULL : agent_of(x, x->new);
-	const Pb__AgentDaemon *d = agent ? ash_agent_daemon(agent, ASH_AGENT_ROLE(MDM)) : NULL;
+	const Pb__Agent *agent = x->c->mdm ? NULL : plan_agent_of(x, x->new);
 	bool tie_breaker = old->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
 	Pb__OperationStep *step;
 
-	if (!agent || !agent->mdm_eligible ||
-	    !(d ? d->pending && d->tie_breaker == tie_breaker
-		: agent_can_take(x->svc, agent, ASH_AGENT_ROLE(MDM))))
+	if (!agent || !plan_can_start_mdm(x, agent))
 		return NULL;
 	step = plan_step(x->c->plan, ASH_STEP(START_MDM), 0, "start an MDM on server \"%s\"",
 			 x->new->name);
@@ -370,7 +377,7 @@ static void place_mdm(Pb__OperationStep *step, const Pb__Agent *agent)
 		       mdm_agent_address(agent, MDM_AGENT_RAFT_PORT, address));
 }
 
-static struct ash_error find_mdm(struct exchange *x)
+struct ash_error plan_find_mdm(struct exchange *x)
 {
 	SERVER_EACH(x->old, MDM, d) {
 		if (x->old_mdm)
@@ -383,17 +390,10 @@ static struct ash_error find_mdm(struct exchange *x)
 	return ash_error_ok();
 }
 
-/* The member that leaves with the old MDM, so that two managers and a tie-breaker remain. */
-static const Pb__MdmMember *find_partner(const struct exchange *x)
+const Pb__MdmMember *plan_partner_of(const struct exchange *x)
 {
 	const Pb__MdmMember *partner = NULL;
-	size_t agents = 0;
 
-	MDM_EACH_AGENT(x->st, agent)
-		agents += !agent->client && mdm_agent_is_active(x->st, agent);
-	if (x->st->table[PB__KIND__KIND_MDM].count != 5 || agents > 5 || !agent_of(x, x->new) ||
-	    x->c->mdm)
-		return NULL;
 	MDM_EACH(x->st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
 		if (m->role != x->old_mdm->role && m->id != x->svc->own_id &&
 		    (!partner || census_mdm_is_up(x->svc, partner)))
@@ -401,11 +401,34 @@ static const Pb__MdmMember *find_partner(const struct exchange *x)
 	return partner;
 }
 
+static const Pb__MdmMember *find_partner(const struct exchange *x)
+{
+	size_t agents = 0;
+
+	MDM_EACH_AGENT(x->st, agent)
+		agents += !agent->client && mdm_agent_is_active(x->st, agent);
+	if (x->st->table[PB__KIND__KIND_MDM].count != 5 || agents > 5 ||
+	    !plan_agent_of(x, x->new) || x->c->mdm)
+		return NULL;
+	return plan_partner_of(x);
+}
+
+void plan_mdm_pair_removal(const struct exchange *x, const Pb__MdmMember *partner)
+{
+	Pb__OperationStep *step = plan_step(x->c->plan, ASH_STEP(REPLACE_MDM), x->old_mdm->id,
+					    "remove MDMs \"%s\" and \"%s\", which leaves three",
+					    x->old_mdm->name, partner->name);
+
+	step->old_node = partner->id;
+	step = plan_step(x->c->plan, ASH_STEP(ADVISE), 0,
+			 "leave to the administrator: the removed MDM \"%s\"", partner->name);
+	mdm_set_string(&step->advice, "stop and disable ashlar-mdm on its server");
+}
+
 /* Accepting a fifth server grows the quorum onto it, and four servers cannot keep five MDMs. */
 static struct ash_error plan_shrinking(const struct exchange *x, const Pb__Daemon *present)
 {
 	const Pb__MdmMember *partner = find_partner(x);
-	Pb__OperationStep *step;
 
 	if (!partner)
 		return ash_error_for(
@@ -413,20 +436,14 @@ static struct ash_error plan_shrinking(const struct exchange *x, const Pb__Daemo
 			"server \"%s\" already runs MDM \"%s\"; first move MDM \"%s\" to "
 			"another server with `ashlar mdm replace`",
 			x->new->name, present->name, x->old_mdm->name);
-	step = plan_step(x->c->plan, ASH_STEP(REPLACE_MDM), x->old_mdm->id,
-			 "remove MDMs \"%s\" and \"%s\", which leaves three", x->old_mdm->name,
-			 partner->name);
-	step->old_node = partner->id;
-	step = plan_step(x->c->plan, ASH_STEP(ADVISE), 0,
-			 "leave to the administrator: the removed MDM \"%s\"", partner->name);
-	mdm_set_string(&step->advice, "stop and disable ashlar-mdm on its server");
+	plan_mdm_pair_removal(x, partner);
 	return ash_error_ok();
 }
 
 /* Why the new server's agent cannot start the MDM, if it is meant to. */
 static struct ash_error check_mdm_start(const struct exchange *x)
 {
-	const Pb__Agent *agent = x->c->mdm ? NULL : agent_of(x, x->new);
+	const Pb__Agent *agent = x->c->mdm ? NULL : plan_agent_of(x, x->new);
 	struct ash_error err;
 
 	if (!agent || !agent->mdm_eligible)
@@ -442,7 +459,7 @@ static struct ash_error check_mdm_start(const struct exchange *x)
 	return ash_error_in("new_server", err);
 }
 
-static struct ash_error plan_mdm(const struct exchange *x)
+struct ash_error plan_mdm(const struct exchange *x)
 {
 	const Pb__MdmMember *old = x->old_mdm, *given = x->c->mdm;
 	const Pb__Agent *agent;
@@ -478,15 +495,7 @@ static struct ash_error plan_mdm(const struct exchange *x)
 
 /* ---------------------------------------------------------------- the old server's end */
 
-#define OLD_STEP(x, kind, object, ...)                                                             \
-	({                                                                                         \
-		Pb__OperationStep *step_ =                                                         \
-			plan_step((x)->c->plan, ASH_STEP(kind), object, __VA_ARGS__);              \
-		step_->server = (x)->old->id;                                                      \
-		step_;                                                                             \
-	})
-
-static void plan_revocation(const struct exchange *x, const Pb__Daemon *d)
+void plan_revocation(const struct exchange *x, const Pb__Daemon *d)
 {
 	static const char *const nouns[] = {[MDM_DAEMON(TARGET)] = "target node",
 					    [MDM_DAEMON(GATEWAY)] = "gateway",
@@ -496,8 +505,8 @@ static void plan_revocation(const struct exchange *x, const Pb__Daemon *d)
 
 	if (!d->key.len || d->kind < MDM_DAEMON(TARGET) || d->kind > MDM_DAEMON(CLIENT))
 		return;
-	step = OLD_STEP(x, REVOKE, 0, "revoke the credentials of %s \"%s\"", nouns[d->kind],
-			d->name);
+	step = OLD_STEP(x, REVOKE, d->kind == MDM_DAEMON(TARGET) ? d->id : 0,
+			"revoke the credentials of %s \"%s\"", nouns[d->kind], d->name);
 	/* A target node counts as up for a while after its death, and is removed before this step.
 	 */
 	step->force = d->up && d->kind != MDM_DAEMON(TARGET);
@@ -521,9 +530,9 @@ static bool lists_key(const Pb__Server *server, const ProtobufCBinaryData *key)
 }
 
 /* The census lacks daemons that never registered, such as the SDC of exports that never ran. */
-static void plan_role_revocations(const struct exchange *x)
+void plan_role_revocations(const struct exchange *x)
 {
-	const Pb__Agent *agent = agent_of(x, x->old);
+	const Pb__Agent *agent = plan_agent_of(x, x->old);
 
 	for (size_t i = 0; agent && i < agent->n_daemons; i++) {
 		const Pb__Credential *c = mdm_valid_credential(x->st, &agent->daemons[i]->key);
@@ -543,9 +552,9 @@ static void plan_role_revocations(const struct exchange *x)
 }
 
 /* That of a dead server goes before its MDM, like the other absent holders of credentials. */
-static void plan_agent_removal(const struct exchange *x, bool running)
+void plan_agent_removal(const struct exchange *x, bool running)
 {
-	const Pb__Agent *agent = agent_of(x, x->old);
+	const Pb__Agent *agent = plan_agent_of(x, x->old);
 
 	if (agent && is_alive(x->old) == running)
 		mdm_set_string(&OLD_STEP(x, FORGET_AGENT, 0, "revoke the agent of server \"%s\"",
@@ -554,28 +563,33 @@ static void plan_agent_removal(const struct exchange *x, bool running)
 			       agent->name);
 }
 
+Pb__OperationStep *plan_sds_removal(const struct exchange *x, const Pb__Sds *sds)
+{
+	plan_claim(x->c->plan, sds->id);
+	if (sds->maintenance)
+		OLD_STEP(x, END_MAINTENANCE, sds->id, "end the maintenance of SDS \"%s\"",
+			 sds->name);
+	return OLD_STEP(x, REMOVE_SDS, sds->id, "remove SDS \"%s\"", sds->name);
+}
+
+void plan_target_node_removal(const struct exchange *x, const Pb__Daemon *d)
+{
+	inherit_plan_groups(x, d, false);
+	OLD_STEP(x, DRAIN_TARGET_NODE, d->id, "drain target node \"%s\"", d->name);
+	inherit_plan_groups(x, d, true);
+	OLD_STEP(x, REMOVE_TARGET_NODE, d->id, "remove target node \"%s\"", d->name);
+	plan_revocation(x, d);
+}
+
 /* The old SDS keeps its credentials until it is removed: it may yet be needed for its data. */
 static void plan_retirement(const struct exchange *x)
 {
-	SERVER_EACH(x->old, SDS, d) {
-		const Pb__Sds *sds = mdm_sds(x->st, d->id);
-
-		if (!sds)
-			continue;
-		claim(x->c->plan, sds->id);
-		if (sds->maintenance)
-			OLD_STEP(x, END_MAINTENANCE, sds->id, "end the maintenance of SDS \"%s\"",
-				 sds->name);
-		OLD_STEP(x, REMOVE_SDS, sds->id, "remove SDS \"%s\"", sds->name);
-	}
+	SERVER_EACH(x->old, SDS, d)
+		if (mdm_sds(x->st, d->id))
+			plan_sds_removal(x, mdm_sds(x->st, d->id));
 	inherit_plan_new_node(x);
-	SERVER_EACH(x->old, TARGET, d) {
-		inherit_plan_groups(x, d, false);
-		OLD_STEP(x, DRAIN_TARGET_NODE, d->id, "drain target node \"%s\"", d->name);
-		inherit_plan_groups(x, d, true);
-		OLD_STEP(x, REMOVE_TARGET_NODE, d->id, "remove target node \"%s\"", d->name);
-		plan_revocation(x, d);
-	}
+	SERVER_EACH(x->old, TARGET, d)
+		plan_target_node_removal(x, d);
 	inherit_plan_during_drain(x);
 	SERVER_EACH(x->old, SDS, d)
 		if (daemon_is_member(d))
@@ -615,7 +629,7 @@ static struct ash_error resolve_request(struct exchange *x)
 	if (!ash_failed(&err))
 		err = find_devices(x);
 	if (!ash_failed(&err))
-		err = find_mdm(x);
+		err = plan_find_mdm(x);
 	return ash_failed(&err) ? err : inherit_check(x);
 }
 

@@ -180,7 +180,7 @@ static struct step_verdict end_maintenance(const struct step_context *x)
 	if (!sds || !sds->maintenance)
 		return FINISHED;
 	/* A dead SDS that is being replaced need not be awaited for the grace period. */
-	c.over = !sds->up && !ash_operation_is_rolling(x->op);
+	c.over = !sds->up && ash_operation_retires_server(x->op);
 	if (x->issued || (sds->maintenance_ends && !c.over))
 		return VERDICT(WAIT, "SDS \"%s\" is leaving maintenance; see `ashlar rebuild list`",
 			       sds->name);
@@ -295,11 +295,18 @@ static struct step_verdict change_target_node(const struct step_context *x)
 		owns |= target->owner == x->step->object || target->next_owner == x->step->object;
 	if (!node || (drain ? node->drained && !owns : x->issued))
 		return FINISHED;
-	if (drain && x->issued)
+	if (drain && (x->issued || node->drained))
 		return VERDICT(WAIT, "it still owns targets; see `ashlar target list-nodes`");
 	c.op = drain ? PB__TARGET_NODE_OP__NODE_DRAIN : PB__TARGET_NODE_OP__NODE_REMOVE;
 	c.sdc = node->sdc;
 	return step_command(PB__COMMAND__C_TARGET_NODE, &c);
+}
+
+/* Clients and replication daemons may be at work for others. */
+static bool leaves_with_server(const struct step_context *x, const Pb__Credential *holder)
+{
+	return x->op->kind == ASH_PROCEDURE(SERVER_REMOVAL) &&
+	       (holder->kind == ASH_ID_GATEWAY || x->step->object);
 }
 
 static struct step_verdict revoke(const struct step_context *x)
@@ -313,7 +320,8 @@ static struct step_verdict revoke(const struct step_context *x)
 	if (!holder || holder->revoked)
 		return FINISHED;
 	/* A holder that ran when the operation began may merely be looking for a new leader. */
-	if (x->step->force || agent_key_has_session(x->svc, holder))
+	if ((x->step->force || agent_key_has_session(x->svc, holder)) &&
+	    !leaves_with_server(x, holder))
 		return VERDICT(
 			MANUAL,
 			"it is still running; after stopping it, run `ashlar security revoke "
@@ -364,6 +372,12 @@ struct step_verdict operation_judge(struct mdm_service *svc, const Pb__Operation
 		[ASH_STEP(ADD_TARGET_NODE)] = {inherit_target_node, false},
 		[ASH_STEP(SWAP_GROUP_NODE)] = {inherit_group_node, false},
 		[ASH_STEP(ADVISE)] = {inherit_advise, false},
+		[ASH_STEP(BEGIN_HOLD)] = {maintenance_begin_hold, false},
+		[ASH_STEP(END_HOLD)] = {maintenance_end_hold, false},
+		[ASH_STEP(HAND_OVER)] = {maintenance_hand_over, false},
+		[ASH_STEP(CONFIRM_STOP)] = {maintenance_confirm_stop, false},
+		[ASH_STEP(AWAIT_DAEMONS)] = {maintenance_await_daemons, false},
+		[ASH_STEP(RESUME_TARGET_NODE)] = {maintenance_resume_target_node, false},
 	};
 	struct step_context x = {.svc = svc,
 				 .st = svc->st,

@@ -12,6 +12,18 @@
 struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation *c);
 struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation *c);
 
+/* ---------------------------------------------------------------- removal_plan.c */
+
+struct ash_error operation_plan_removal(struct mdm_service *svc, Pb__CmdOperation *c);
+
+/* ---------------------------------------------------------------- maintenance.c */
+
+/* The entry or the exit. @c->plan is NULL for an unknown server. */
+struct ash_error operation_plan_maintenance(struct mdm_service *svc, Pb__CmdOperation *c);
+/* server_check_stop() of the server that @op takes into maintenance. */
+struct ash_error operation_check_entry(struct mdm_service *svc, const Pb__Operation *op,
+				       uint64_t since_ns, bool *ret_wait);
+
 /* ---------------------------------------------------------------- inherit_step.c */
 
 /* The steps for which the request has named no successor. */

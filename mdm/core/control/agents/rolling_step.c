@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/plural.h"
 #include "mdm/core/control/agents/operation_int.h"
+#include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/state/drills/drills.h"
 #include "mdm/core/state/redundancy.h"
 
@@ -142,15 +143,21 @@ struct step_verdict rolling_enter_maintenance(const struct step_context *x)
 		return VERDICT(SKIP, "the SDS was removed");
 	if (x->issued && !mdm_sds_is_away(sds))
 		return VERDICT(REFUSE, "another command has ended it");
-	if (x->issued)
-		return maintain_left(x->svc, PB__KIND__KIND_SDS, sds->id)
+	c.mode = x->step->protect ? PB__MAINTENANCE__MAINTENANCE_PROTECTED
+				  : PB__MAINTENANCE__MAINTENANCE_INSTANT;
+	if (mdm_sds_is_away(sds) && sds->maintenance < c.mode)
+		return VERDICT(REFUSE, "it is already in maintenance, without an extra replica");
+	/* A server's maintenance includes one that an administrator has begun. */
+	if (x->issued || (mdm_sds_is_away(sds) && !ash_operation_is_rolling(x->op)))
+		return maintain_left(x->svc, PB__KIND__KIND_SDS, sds->id) ||
+				       seal_shards_to_protect(x->svc, PB__KIND__KIND_SDS, sds->id)
 			       ? VERDICT(WAIT, "I/O is moving off it")
 			       : FINISHED;
 	if (sds->maintenance)
 		return VERDICT(WAIT, "an earlier maintenance of the SDS has not ended");
 	c.kind = PB__KIND__KIND_SDS;
 	c.id = sds->id;
-	c.mode = PB__MAINTENANCE__MAINTENANCE_INSTANT;
+	c.force = x->step->force;
 	return step_command(PB__COMMAND__C_MAINTAIN, &c);
 }
 

@@ -25,13 +25,8 @@ static void append(uint64_t **ids, size_t *count, uint64_t id)
 	(*ids)[(*count)++] = id;
 }
 
-Pb__Hold *server_hold_for(const Pb__Server *server)
+static void cover(Pb__Hold *hold, const Pb__Server *server)
 {
-	Pb__Hold *hold = ash_pb_clone(&(Pb__Hold)PB__HOLD__INIT);
-
-	/* A server's id changes when its daemons begin to report their machine. */
-	hold->server = server->hold ? server->hold->server : server->id;
-	mdm_set_string(&hold->server_name, server->name);
 	SERVER_EACH(server, SDS, d)
 		if (daemon_is_member(d))
 			append(&hold->sdss, &hold->n_sdss, d->id);
@@ -39,6 +34,45 @@ Pb__Hold *server_hold_for(const Pb__Server *server)
 		append(&hold->mdms, &hold->n_mdms, d->id);
 	SERVER_EACH(server, TARGET, d)
 		append(&hold->target_nodes, &hold->n_target_nodes, d->id);
+}
+
+Pb__Hold *server_hold_for(const Pb__Server *server)
+{
+	Pb__Hold *hold = ash_pb_clone(&(Pb__Hold)PB__HOLD__INIT);
+
+	/* A server's id changes when its daemons begin to report their machine. */
+	hold->server = server->hold ? server->hold->server : server->id;
+	mdm_set_string(&hold->server_name, server->name);
+	cover(hold, server);
+	return hold;
+}
+
+static bool has_sds_of(const struct mdm_state *st, const Pb__Server *server, uint64_t id)
+{
+	SERVER_EACH(server, SDS, d)
+		if (daemon_is_member(d) && (d->id == id || mdm_sds(st, d->id)->fault_set == id))
+			return true;
+	return false;
+}
+
+Pb__Hold *server_hold_for_sdss(const struct mdm_state *st, const struct census *census, uint64_t id)
+{
+	Pb__Hold *hold = NULL;
+	char names[200];
+
+	for (size_t i = 0; i < census->count; i++) {
+		const Pb__Server *server = census->servers[i];
+
+		if (!has_sds_of(st, server, id))
+			continue;
+		if (!hold) {
+			hold = server_hold_for(server);
+			continue;
+		}
+		cover(hold, server);
+		snprintf(names, sizeof(names), "%s\" with \"%s", hold->server_name, server->name);
+		mdm_set_string(&hold->server_name, names);
+	}
 	return hold;
 }
 

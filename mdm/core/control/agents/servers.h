@@ -53,6 +53,9 @@ bool servers_mdm_report(struct mdm_service *svc, uint64_t mdm, const Pb__Machine
 
 /* The hold that would cover @server, without its time and holder. Free it with ash_pb_free(). */
 Pb__Hold *server_hold_for(const Pb__Server *server);
+/* Likewise for all servers of an SDS or a fault set; NULL if there is none. */
+Pb__Hold *server_hold_for_sdss(const struct mdm_state *st, const struct census *census,
+			       uint64_t id);
 /* A cluster with one MDM cannot avoid the moment without it, in which I/O continues. */
 void server_hold_for_restart(const struct mdm_state *st, Pb__Hold *hold);
 /*

@@ -12,6 +12,7 @@
 #include "mdm/core/control/agents/disk_guard.h"
 #include "mdm/core/control/agents/operations.h"
 #include "mdm/core/request/agents/svc_operation.h"
+#include "mdm/core/state/gate.h"
 
 #define OP MDM_OPERATION_OP
 
@@ -20,20 +21,27 @@ static bool starts_rolling(const Pb__CmdOperation *c)
 	return c->op == OP(RESTART) || c->op == OP(UPGRADE);
 }
 
-/* The replacement of a server may admit an MDM, which gets the CA's key. */
+static bool changes_maintenance(const Pb__CmdOperation *c)
+{
+	return c->op == OP(ENTER_MAINTENANCE) || c->op == OP(EXIT_MAINTENANCE);
+}
+
+/* The replacement or removal of a server may admit an MDM, which gets the CA's key. */
 unsigned admin_operation_rights(const Pb__Command *cmd)
 {
-	if (cmd->operation->op == OP(REPLACE_SERVER))
+	if (cmd->operation->op == OP(REPLACE_SERVER) || cmd->operation->op == OP(REMOVE_SERVER))
 		return MDM_SUPERUSER;
+	if (changes_maintenance(cmd->operation))
+		return MDM_BACKEND;
 	if (starts_rolling(cmd->operation))
 		return *cmd->operation->release ? MDM_ADMINISTER : MDM_BACKEND;
 	return (unsigned)cmd->operation->op <= OP(CANCEL) ? MDM_BACKEND : 0;
 }
 
-/* What the first command would be refused for leaves no record. */
-static struct ash_error check_first_step(struct mdm_service *svc, const Pb__Operation *plan)
+/* What a command would already be refused for leaves no record. */
+static struct ash_error check_step(struct mdm_service *svc, const Pb__Operation *plan, size_t i)
 {
-	struct step_verdict v = operation_judge(svc, plan, plan->steps[0], false);
+	struct step_verdict v = operation_judge(svc, plan, plan->steps[i], false);
 	struct ash_error err = ash_error_ok();
 
 	if (v.request && v.request->r_case == PB__REQUEST__R_ADMIN) {
@@ -42,7 +50,7 @@ static struct ash_error check_first_step(struct mdm_service *svc, const Pb__Oper
 			err = mdm_check(svc->st, v.request->admin->command);
 	}
 	if (ash_failed(&err))
-		mdm_operation_explain(plan, plan->steps[0], &err);
+		mdm_operation_explain(plan, plan->steps[i], &err);
 	ash_pb_free(v.request);
 	return err;
 }
@@ -64,6 +72,31 @@ static struct ash_error check_exclusions(struct mdm_service *svc, const Pb__Oper
 	return err;
 }
 
+static struct ash_error resolve_maintenance(struct mdm_service *svc, Pb__Command *cmd)
+{
+	struct ash_error err =
+		mdm_gate_require(svc->st, ASH_GATE_OPERATORS, "the maintenance of a server");
+
+	if (!ash_failed(&err))
+		err = operation_plan_maintenance(svc, cmd->operation);
+	if (!ash_failed(&err))
+		err = mdm_check(svc->st, cmd);
+	return ash_failed(&err) ? err : check_step(svc, cmd->operation->plan, 0);
+}
+
+/* The hold checks again, so only a refusal needs current reports. */
+struct ash_error admin_operation_check(const struct svc_call *call, bool *ret_wait)
+{
+	const Pb__CmdOperation *c = call->cmd->operation;
+	struct ash_error err = ash_error_ok();
+	bool wait = false;
+
+	if (c->op == OP(ENTER_MAINTENANCE))
+		err = operation_check_entry(call->svc, c->plan, call->asked_ns, &wait);
+	*ret_wait |= wait && ash_failed(&err);
+	return err;
+}
+
 struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					 Pb__Command *cmd)
 {
@@ -72,6 +105,12 @@ struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admi
 
 	if (!admin_operation_rights(cmd) || c->plan || *c->reason)
 		return ash_error_make(ASH_E_INVALID, "not an administrative command");
+	if (c->protect && c->op != OP(ENTER_MAINTENANCE))
+		return ash_error_invalid("protect", "only a maintenance is protected");
+	if (changes_maintenance(c))
+		return resolve_maintenance(svc, cmd);
+	if (c->op == OP(REMOVE_SERVER)) /* planned once the agents have reported */
+		return mdm_gate_require(svc->st, ASH_GATE_OPERATORS, "removing a server");
 	if (starts_rolling(c)) /* planned once the agents have answered */
 		return ash_error_ok();
 	if (c->op != OP(REPLACE_DEVICE) && c->op != OP(REPLACE_SERVER))
@@ -83,7 +122,7 @@ struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admi
 		err = mdm_check(svc->st, cmd);
 	if (!ash_failed(&err))
 		err = check_exclusions(svc, c->plan);
-	return ash_failed(&err) ? err : check_first_step(svc, c->plan);
+	return ash_failed(&err) ? err : check_step(svc, c->plan, 0);
 }
 
 /* ---------------------------------------------------------------- starting */
@@ -146,6 +185,38 @@ static void inspect_servers(struct svc_call *call)
 	call->poll = await_inventories;
 	call->give_up = start_rolling;
 	await_inventories(call);
+}
+
+/* A new leader does not know yet which servers can take over an MDM. */
+static bool awaits_agent(struct mdm_service *svc)
+{
+	MDM_EACH_AGENT(svc->st, agent)
+		if (agent->mdm_eligible && mdm_agent_is_active(svc->st, agent) &&
+		    !mdm_agent_object(svc->st, agent, ASH_AGENT_ROLE(MDM)) &&
+		    !agent_inventory(svc, agent) && !agent_is_down(svc, agent))
+			return true;
+	return false;
+}
+
+static void start_removal(struct svc_call *call)
+{
+	struct ash_error err;
+
+	call->poll = call->give_up = start_removal;
+	if (svc_serves(call->svc) && awaits_agent(call->svc) &&
+	    svc_now(call->svc) < call->deadline_ns)
+		return;
+	err = svc_serves(call->svc) ? operation_plan_removal(call->svc, call->cmd->operation)
+				    : svc_not_leader(call->svc);
+	if (!ash_failed(&err))
+		err = mdm_check(call->svc->st, call->cmd);
+	call->poll = NULL;
+	call->give_up = svc_give_up;
+	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
+	if (ash_failed(&err))
+		svc_call_error(call, &err);
+	else
+		start(call);
 }
 
 void admin_operation_applied(struct svc_call *call)
@@ -218,13 +289,13 @@ static void on_new_mdm(void *arg, const Pb__HelloReply *hello)
 	start(call);
 }
 
-/* The replacement of a server can admit an MDM, so only those who may start it control it. */
+/* An operation that can admit an MDM is controlled only by those who may start it. */
 static bool may_control(const struct svc_call *call)
 {
 	const Pb__CmdOperation *c = call->cmd->operation;
 	const Pb__Operation *op = c->plan ? NULL : mdm_operation(call->svc->st, c->operation);
 
-	return !op || op->kind != ASH_PROCEDURE(SERVER_REPLACEMENT) || access_is_open(call->svc) ||
+	return !op || !ash_operation_retires_server(op) || access_is_open(call->svc) ||
 	       (call->principal.rights & MDM_SUPERUSER);
 }
 
@@ -240,14 +311,18 @@ void admin_operation_prepare(struct svc_call *call)
 	if (!may_control(call)) {
 		struct ash_error err = ash_error_because(
 			ASH_CAUSE_FORBIDDEN,
-			ash_error_make(ASH_E_DENIED,
-				       "permission denied: the replacement of a server is "
-				       "controlled by the role SuperUser"));
+			ash_error_make(
+				ASH_E_DENIED,
+				"permission denied: the replacement or removal of a server is "
+				"controlled by the role SuperUser"));
 
 		audit_local(call->svc, &call->principal, "operation", true, err.message);
 		svc_call_error(call, &err);
 	} else if (starts_rolling(c)) {
 		inspect_servers(call);
+	} else if (c->op == OP(REMOVE_SERVER)) {
+		call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
+		start_removal(call);
 	} else if (step && port->member_hello) {
 		call->flying++;
 		port->member_hello(port, step->mdm, on_new_mdm, call);

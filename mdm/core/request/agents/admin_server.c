@@ -3,6 +3,7 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/agents/servers.h"
 #include "mdm/core/request/agents/svc_operation.h"
+#include "mdm/core/state/agents/operations.h"
 
 #define OP MDM_SERVER_OP
 #define REASON_BYTES 200
@@ -25,6 +26,16 @@ static const Pb__Hold *hold_named(const struct mdm_state *st, const char *name)
 	return NULL;
 }
 
+static struct ash_error resolve_sdss(const struct mdm_state *st, const struct census *census,
+				     Pb__CmdServer *c)
+{
+	if (c->op != OP(CAN_STOP))
+		return ash_error_invalid("servers_of", "a hold is on one server");
+	c->hold = server_hold_for_sdss(st, census, c->servers_of);
+	return c->hold ? ash_error_ok()
+		       : ash_error_make(ASH_E_NOT_FOUND, "there is no such SDS or fault set");
+}
+
 struct ash_error admin_server_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
 	census_auto struct census census = census_take(svc);
@@ -35,6 +46,8 @@ struct ash_error admin_server_resolve(struct mdm_service *svc, const Pb__Admin *
 
 	if (!admin_server_rights(cmd) || c->hold || c->n_daemons)
 		return ash_error_make(ASH_E_INVALID, "not an administrative command");
+	if (c->servers_of)
+		return resolve_sdss(svc->st, &census, c);
 	c->hold = c->op == OP(RELEASE) ? ash_pb_clone(hold_named(svc->st, c->name)) : NULL;
 	err = c->hold ? ash_error_ok() : census_find(&census, c->server, c->name, &server);
 	if (c->hold || ash_failed(&err))
@@ -90,11 +103,17 @@ static void answer_question(struct svc_call *call)
 void admin_server_prepare(struct svc_call *call)
 {
 	Pb__CmdServer *c = call->cmd->server;
+	const Pb__Operation *op =
+		call->cmd->step ? mdm_operation(call->svc->st, call->cmd->step->operation) : NULL;
 	char actor[ACCESS_ACTOR_TEXT];
 
 	mdm_set_string(&c->hold->held_by, access_actor(&call->principal, actor));
-	if (call->cmd->step)
+	if (op && op->kind == ASH_PROCEDURE(MAINTENANCE_ENTRY)) {
+		c->hold->maintenance = true;
+		mdm_set_string(&c->hold->held_by, op->started_by);
+	} else if (op) {
 		server_hold_for_restart(call->svc->st, c->hold);
+	}
 	if (c->op == OP(CAN_STOP))
 		answer_question(call);
 	else

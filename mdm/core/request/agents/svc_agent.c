@@ -307,6 +307,25 @@ static struct ash_error resolve_host_role(struct mdm_service *svc, Pb__CmdAgent 
 	return agent ? host_role_check_installed(svc, agent, c->host_role) : err;
 }
 
+/*
+ * The SDS of a lost server was removed, and its MDM is still a member. The server returns as a new
+ * one that replaces that MDM: if the administrator says so, or it has the MDM's name and address.
+ */
+static bool returns_for_mdm(struct mdm_service *svc, const Pb__CmdAgent *c, const Pb__MdmMember *m)
+{
+	const Pb__Agent *agent = mdm_agent_named(svc->st, c->name);
+	char host[ASH_ADDRESS_TEXT];
+
+	if (c->op != MDM_AGENT_CHANGE(ACCEPT) || !m || !agent || agent->adopted ||
+	    ash_agent_daemon(agent, ASH_AGENT_ROLE(SDS)) ||
+	    mdm_find_name(svc->st, PB__KIND__KIND_SDS, c->name, 0, NULL) ||
+	    !mdm_gate_enabled(svc->st, ASH_GATE_OPERATORS) || census_mdm_is_up(svc, m))
+		return false;
+	return c->reinstalled ||
+	       (!strcmp(census_host_of(m->client_address, host), agent->address) &&
+		!mdm_agent_object(svc->st, agent, ASH_AGENT_ROLE(MDM)));
+}
+
 struct ash_error admin_agent_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
 	const struct mdm_table *domains = &svc->st->table[PB__KIND__KIND_DOMAIN];
@@ -321,6 +340,11 @@ struct ash_error admin_agent_resolve(struct mdm_service *svc, const Pb__Admin *r
 		return ash_error_make(ASH_E_INVALID, "the request about a server is malformed");
 	if (!cmd->agent->domain && domains->count == 1)
 		cmd->agent->domain = ((const Pb__Domain *)domains->obj[0])->id;
+	if (returns_for_mdm(svc, cmd->agent, m)) {
+		cmd->agent->former_mdm = m->id;
+		cmd->agent->reinstalled = false;
+		return ash_error_ok();
+	}
 	cmd->agent->former_mdm = cmd->agent->reinstalled && m ? m->id : 0;
 	if (cmd->agent->former_mdm && census_mdm_is_up(svc, m))
 		return ash_error_make(ASH_E_STATE,

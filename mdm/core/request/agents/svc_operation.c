@@ -116,6 +116,7 @@ static void send_request(struct mdm_service *svc, const Pb__Operation *op, struc
 			 Pb__Request *req)
 {
 	struct mdm_session *s = &operations_of(svc)->session;
+	Pb__StepKind kind = ash_operation_step(op)->kind;
 	Pb__StepClaim claim = PB__STEP_CLAIM__INIT;
 	Pb__Command terms = PB__COMMAND__INIT;
 
@@ -123,7 +124,8 @@ static void send_request(struct mdm_service *svc, const Pb__Operation *op, struc
 	claim.step = (uint32_t)r->step;
 	terms.step = &claim;
 	/* A transfer of leadership changes no state, and may have to be repeated. */
-	s->terms = ash_operation_step(op)->kind == ASH_STEP(RESTART) ? NULL : ash_pb_clone(&terms);
+	s->terms = kind == ASH_STEP(RESTART) || kind == ASH_STEP(HAND_OVER) ? NULL
+									    : ash_pb_clone(&terms);
 	s->principal = (struct mdm_principal){.kind = ASH_ID_MDM, .audited = true};
 	snprintf(s->principal.name, sizeof(s->principal.name), MDM_OPERATION_ACTOR, op->id);
 	r->request = ++operations_of(svc)->last_request;

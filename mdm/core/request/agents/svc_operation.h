@@ -12,6 +12,7 @@
 unsigned admin_operation_rights(const Pb__Command *cmd);
 struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					 Pb__Command *cmd);
+struct ash_error admin_operation_check(const struct svc_call *call, bool *ret_wait);
 void admin_operation_prepare(struct svc_call *call);
 void admin_operation_applied(struct svc_call *call);
 

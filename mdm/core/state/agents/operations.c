@@ -72,6 +72,19 @@ Pb__Hold *mdm_operation_hold(const struct mdm_state *st, const Pb__Operation *op
 	return NULL;
 }
 
+/* A server's id changes when it is reinstalled, or its daemons begin to report their machine. */
+Pb__Hold *mdm_maintenance_hold(const struct mdm_state *st, const Pb__Operation *op)
+{
+	const Pb__ServerRecords *all = mdm_server_records(st);
+
+	for (size_t i = 0; i < all->n_holds; i++)
+		if (all->holds[i]->maintenance &&
+		    (all->holds[i]->server == op->subject ||
+		     !strcmp(all->holds[i]->server_name, op->subject_name)))
+			return all->holds[i];
+	return NULL;
+}
+
 uint64_t mdm_operation_maintains(const Pb__Operation *op, const Pb__OperationStep *step)
 {
 	uint64_t sds = 0;
@@ -115,6 +128,6 @@ void mdm_operation_explain(const Pb__Operation *op, const Pb__OperationStep *ste
 {
 	if (op->kind == ASH_PROCEDURE(DEVICE_REPLACEMENT))
 		explain_device_step(op, step, err);
-	else
+	else if (step->kind != ASH_STEP(BEGIN_HOLD) && step->kind != ASH_STEP(CONFIRM_STOP))
 		ash_error_wrap(err, "cannot %s: ", step->text);
 }

@@ -20,6 +20,8 @@ const Pb__Operation *mdm_operation_on_server(const struct mdm_state *st, uint64_
 struct ash_error mdm_check_no_rolling(const struct mdm_state *st);
 /* The hold that @op has taken, or NULL. */
 Pb__Hold *mdm_operation_hold(const struct mdm_state *st, const Pb__Operation *op);
+/* The hold for the maintenance of @op's server, or NULL. */
+Pb__Hold *mdm_maintenance_hold(const struct mdm_state *st, const Pb__Operation *op);
 /* The SDS that @op has put into maintenance on the server of @step, and not yet taken out; or 0. */
 uint64_t mdm_operation_maintains(const Pb__Operation *op, const Pb__OperationStep *step);
 /* Prefixes the refusal of @step with what it means for @op. */

@@ -87,6 +87,11 @@ const char *mdm_hold_operation(const Pb__Hold *hold)
 
 struct ash_error mdm_hold_refusal(const Pb__Hold *hold)
 {
+	if (hold->maintenance)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"server \"%s\" is in maintenance; when it is back, run `ashlar server exit-maintenance %s`",
+			hold->server_name, hold->server_name);
 	if (mdm_hold_operation(hold))
 		return ash_error_make(
 			ASH_E_IN_USE,

@@ -203,10 +203,23 @@ static bool shared_line(FILE *out, const char *noun)
 	return false;
 }
 
+static void daily_work(FILE *out)
+{
+	fputs("Daily work:\n"
+	      "  Check the cluster   status, server list, disk list, volume list, event list\n"
+	      "  Provide a volume    volume create, volume map, volume resize, volume unmap, volume delete\n"
+	      "  Keep or undo        snapshot create, snapshot revert, volume clone, volume undelete\n"
+	      "  Reboot a server     server enter-maintenance, server exit-maintenance\n"
+	      "  Add a machine       token create, join; for a server also server accept, device add --all\n"
+	      "  Retire hardware     device replace, server replace, server remove\n",
+	      out);
+}
+
 void cli_help_all(FILE *out)
 {
 	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...] [--json] [--mdm HOST:PORT,...] [--help]\n",
 	      out);
+	daily_work(out);
 	for (size_t i = 0; cli_nouns[i]; i++) {
 		const char *title = cli_group_title(cli_nouns[i]);
 

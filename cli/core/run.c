@@ -5,6 +5,8 @@
 #include "cli/core/resolve.h"
 #include "common/base/clean.h"
 
+#define SUGGESTION_TEXT 100
+
 static int usage(const struct ash_error *err)
 {
 	fprintf(stderr, "ashlar: %s\n", err->message);
@@ -48,22 +50,36 @@ const struct cli_verb *cli_find_command(const char *noun, const char *verb)
 	return verbs && *verbs->verb ? find_verb(verbs, verb) : verbs;
 }
 
+static const char *suggestion(const char *noun, const char *verb, char text[SUGGESTION_TEXT])
+{
+	char command[64];
+
+	*text = '\0';
+	if (cli_guess(noun, verb, command, sizeof(command)))
+		snprintf(text, SUGGESTION_TEXT, "you may mean `ashlar %s`; ", command);
+	return text;
+}
+
 static struct ash_error no_verb(const struct cli_verb *verbs, const char *verb)
 {
-	char list[300] = "";
+	char list[300] = "", meant[SUGGESTION_TEXT];
 	size_t at = 0;
 
 	for (const struct cli_verb *v = verbs; v->noun && at < sizeof(list); v++)
 		at += (size_t)snprintf(list + at, sizeof(list) - at, "%s%s", at ? ", " : "",
 				       v->verb);
-	return ash_error_make(ASH_E_USAGE, "unknown command \"ashlar %s %.100s\"; verbs of %s: %s",
-			      verbs->noun, verb, verbs->noun, list);
+	return ash_error_make(ASH_E_USAGE, "unknown command \"ashlar %s %.60s\"; %sverbs of %s: %s",
+			      verbs->noun, verb, suggestion(verbs->noun, verb, meant), verbs->noun,
+			      list);
 }
 
-static struct ash_error no_noun(const char *noun)
+/* @words: at least one. */
+static struct ash_error no_noun(int count, char **words)
 {
-	return ash_error_make(ASH_E_USAGE, "unknown command \"ashlar %.100s\"; see `ashlar help`",
-			      noun);
+	char meant[SUGGESTION_TEXT];
+
+	return ash_error_make(ASH_E_USAGE, "unknown command \"ashlar %.100s\"; %ssee `ashlar help`",
+			      words[0], suggestion(words[0], count > 1 ? words[1] : NULL, meant));
 }
 
 static int help(int argc, char **argv, FILE *out)
@@ -84,7 +100,7 @@ static int help(int argc, char **argv, FILE *out)
 		return 0;
 	}
 	if (!verbs) {
-		err = no_noun(argv[0]);
+		err = no_noun(argc, argv);
 		return usage(&err);
 	}
 	verb = find_verb(verbs, argc > 1 ? argv[1] : "");
@@ -215,7 +231,7 @@ int cli_run(int argc, char **argv, FILE *out)
 		return version(argc - before - 1, argv + before + 1, out);
 	verbs = find_noun(argv[before]);
 	if (!verbs) {
-		err = no_noun(argv[before]);
+		err = no_noun(argc - before, argv + before);
 		return usage(&err);
 	}
 	return run_noun(verbs, before, argc, argv, out);

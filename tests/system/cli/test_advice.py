@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The command that a refusal or a warning recommends is run as printed, and removes the obstacle."""
 import os
+import pathlib
 import re
 import shlex
 import uuid
@@ -8,6 +9,7 @@ import uuid
 import pytest
 
 from lib.access import PASSWORD, Shell
+from lib.env import ROOT
 from lib.snapshots import refused
 from lib.wait import wait_until
 
@@ -107,3 +109,13 @@ def test_an_open_cluster_is_led_to_its_first_user(make_cluster):
     follow(c, message, "the cluster is open")
     Shell(c)("user", "create", "alice", "--role", "Monitor", stdin=PASSWORD)
     assert [c.ashlar("user", "show", "alice")] == c.ashlar("user", "list")["users"]
+
+
+def test_every_guess_names_a_command(cluster):
+    """The table in guess.c has them without backticks, so the check of the messages does not see them."""
+    source = pathlib.Path(ROOT, "cli/core/guess.c").read_text(encoding="utf-8")
+    phrases = re.findall(r'\{"([a-z]+)[a-z|]*",\s+"([a-z-]*)[a-z|-]*",\s+"([a-z -]+)"\}', source.split("relatives")[0])
+    assert len(phrases) > 20
+    for noun, verb, command in phrases:
+        assert f"you may mean `ashlar {command}`" in cluster.run(noun, *verb.split()).stderr
+        run(cluster, f"{command} --help")

@@ -37,6 +37,14 @@ def refused(c, argv, code, *words):
 
 COMMANDS = [
     ("volume frobnicate", 2, ["frobnicate", "verbs of volume", "create"]),
+    ("disk add", 2, ["you may mean `ashlar device add`"]),
+    ("disk replace x", 2, ["`ashlar device replace`"]),
+    ("device wipe x", 2, ["`ashlar disk wipe`"]),
+    ("server reboot x", 2, ["`ashlar server enter-maintenance`"]),
+    ("host add x", 2, ["`ashlar token create --kind server`"]),
+    ("client ls", 2, ["`ashlar sdc list`"]),
+    ("volumes", 2, ["`ashlar volume list`"]),
+    ("attach volume", 2, ["`ashlar volume map`"]),
     ("volume create --bogus 1", 2, ["--bogus", "--help"]),
     ("volume create --pool pool1 --name taken --size 16MiB", 1, ['"taken"', "another name"]),
     ("volume create --pool none --name v --size 16MiB", 1, ['"none"']),

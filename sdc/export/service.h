@@ -18,7 +18,7 @@ struct sdc_front_end {
 	const char *auth_advice;
 	bool needs_serials; /* its clients see sdc_export.serial */
 	/*
-	 * Initialises each attachment's binding and binds the addresses, but accepts nobody. This
+	 * Initialises each attachment's binding and claims the addresses, but accepts nobody. This
 	 * precedes the opens, so that an accidental second instance fences nothing.
 	 */
 	struct ash_error (*listen)(struct sdc_service *svc);

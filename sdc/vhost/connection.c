@@ -290,9 +290,9 @@ struct vhost_connection *vhost_connection_new(struct vhost_context *ctx, struct 
 	struct vhost_connection *conn = ash_xcalloc(1, sizeof(*conn));
 	struct ucred peer = {0};
 
+	conn->ctx = ctx;
 	vhost_device_init(&conn->dev, exp, &ctx->set, &device_ops);
 	conn->dev.wait_for_space = ctx->wait_for_space;
-	conn->ctx = ctx;
 	conn->closed = closed;
 	conn->arg = arg;
 	ash_list_init(&conn->drained);

@@ -27,7 +27,7 @@ void vhost_context_log(struct vhost_context *ctx, const struct sdc_export *exp, 
 
 struct vhost_connection;
 
-/* Takes @fd. @exp must not be withdrawn. @closed is called after the connection has been freed. */
+/* Takes @fd. @closed is called after the connection has been freed. */
 struct vhost_connection *vhost_connection_new(struct vhost_context *ctx, struct sdc_export *exp,
 					      int fd, void (*closed)(void *arg), void *arg);
 /* Completes the requests in flight, then closes. */

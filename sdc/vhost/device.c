@@ -214,7 +214,11 @@ void vhost_device_init(struct vhost_device *dev, struct sdc_export *exp, struct 
 	*dev = (struct vhost_device){.ops = ops, .set = set, .exp = exp, .backend_fd = -1};
 	memcpy(dev->serial, exp->serial, sizeof(dev->serial));
 	ash_list_init(&dev->no_space);
-	sdc_session_begin(&dev->session, exp, &session_ops);
+	dev->session.exp = exp;
+	if (exp->withdrawn)
+		on_withdrawn(&dev->session);
+	else
+		sdc_session_begin(&dev->session, exp, &session_ops);
 }
 
 void vhost_device_tick(struct vhost_device *dev)

@@ -127,7 +127,7 @@ void vhost_poll_set_publish(struct vhost_poll_set *set);
 
 void vhost_queue_kick(struct vhost_queue *q);
 
-/* @exp must not be withdrawn. */
+/* If @exp is withdrawn, the device starts fenced. */
 void vhost_device_init(struct vhost_device *dev, struct sdc_export *exp, struct vhost_poll_set *set,
 		       const struct vhost_device_ops *ops);
 void vhost_device_tick(struct vhost_device *dev);

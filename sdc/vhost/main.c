@@ -12,12 +12,15 @@
 #include "common/io/host/acceptor.h"
 #include "sdc/export/service.h"
 #include "sdc/vhost/connection.h"
+#include "sdc/vhost/reservation.h"
 
 struct port {
 	struct app *app;
 	struct sdc_export *exp;
 	struct ash_acceptor acceptor;
-	char *path; /* NULL unless listening */
+	char *path; /* NULL unless reserved */
+	int lock_fd;
+	bool listening;
 	struct vhost_connection *conn;
 	int next_fd; /* a hypervisor that waits for its predecessor's requests; or -1 */
 };
@@ -50,10 +53,6 @@ static void on_closed(void *arg);
 
 static void admit(struct port *port, int fd)
 {
-	if (port->exp->withdrawn) {
-		turn_away(port, fd, "why=\"the volume is not open; see event=export_lost\"");
-		return;
-	}
 	port->conn = vhost_connection_new(&port->app->ctx, port->exp, fd, on_closed, port);
 	port->app->connections++;
 }
@@ -89,35 +88,34 @@ static void on_accept(struct ash_acceptor *acceptor, int fd, const struct sockad
 
 /* ------------------------------------------------------------ the front end */
 
-static struct ash_error open_port(struct app *app, size_t i)
+static struct ash_error reserve_port(struct app *app, size_t i)
 {
 	const struct ash_vhost_opts *o = app->opts;
 	struct sdc_attachment *a = &app->svc.attachments[i];
 	struct port *port = &app->ports[i];
-	struct ash_error err = ash_error_ok();
+	struct ash_error err;
 	char path[PATH_MAX];
-	int fd;
+	int fd = -1;
 
 	if (o->socket_dir)
 		snprintf(path, sizeof(path), "%s/%s.sock", o->socket_dir, a->exp.name);
 	else
 		snprintf(path, sizeof(path), "%s", o->sockets[i]);
-	fd = ash_sock_listen_unix(path, &err);
-	if (fd < 0)
+	err = vhost_reserve(path, &fd);
+	if (ash_failed(&err))
 		return err;
 	*port = (struct port){.app = app,
 			      .exp = &a->exp,
 			      .acceptor = {.name = "vhost", .on_accept = on_accept},
 			      .path = ash_xstrdup(path),
+			      .lock_fd = fd,
 			      .next_fd = -1};
 	app->port_count++;
 	sdc_binding_init_disk(&a->binding, path, a->exp.name);
-	ash_acceptor_start(&port->acceptor, app->ctx.loop, fd);
-	ash_acceptor_pause(&port->acceptor, true);
 	return err;
 }
 
-static struct ash_error open_ports(struct sdc_service *svc)
+static struct ash_error reserve_ports(struct sdc_service *svc)
 {
 	struct app *app = app_of(svc);
 	struct ash_error err = ash_error_ok();
@@ -126,7 +124,27 @@ static struct ash_error open_ports(struct sdc_service *svc)
 	vhost_context_init(&app->ctx, svc->client.reactor, !svc->opts->io_timeout_ms);
 	app->ports = ash_xcalloc(svc->opts->volume_count, sizeof(*app->ports));
 	for (size_t i = 0; i < svc->opts->volume_count && !ash_failed(&err); i++)
-		err = open_port(app, i);
+		err = reserve_port(app, i);
+	return err;
+}
+
+/*
+ * Not before the volumes are open: QEMU never initializes a disk again whose connection has ended
+ * before the handshake, but it does retry a missing socket.
+ */
+static struct ash_error open_ports(struct sdc_service *svc)
+{
+	struct app *app = app_of(svc);
+	struct ash_error err = ash_error_ok();
+
+	for (struct port *port = app->ports; port < app->ports + app->port_count; port++) {
+		int fd = ash_sock_listen_unix(port->path, &err);
+
+		if (fd < 0)
+			break;
+		ash_acceptor_start(&port->acceptor, app->ctx.loop, fd);
+		port->listening = true;
+	}
 	return err;
 }
 
@@ -139,9 +157,12 @@ static void close_ports(struct sdc_service *svc)
 
 		if (!port->path)
 			continue;
-		ash_acceptor_close(&port->acceptor);
+		if (port->listening) {
+			unlink(port->path);
+			ash_acceptor_close(&port->acceptor);
+		}
 		ash_clean_close(&port->next_fd);
-		unlink(port->path);
+		vhost_unreserve(port->path, port->lock_fd);
 		free(port->path);
 		port->path = NULL;
 		port->next_fd = -1;
@@ -150,11 +171,7 @@ static void close_ports(struct sdc_service *svc)
 
 static void ready(struct sdc_service *svc)
 {
-	struct app *app = app_of(svc);
-
-	for (size_t i = 0; i < app->port_count; i++)
-		ash_acceptor_pause(&app->ports[i].acceptor, false);
-	ash_log(ASH_LOG_NOTICE, "event=vhost_ready exports=%zu", app->port_count);
+	ash_log(ASH_LOG_NOTICE, "event=vhost_ready exports=%zu", app_of(svc)->port_count);
 }
 
 static void turn(struct sdc_service *svc)
@@ -195,7 +212,8 @@ static uint32_t in_flight(const struct sdc_service *svc)
 static const struct sdc_front_end front_end = {
 	.name = "vhost",
 	.needs_serials = true,
-	.listen = open_ports,
+	.listen = reserve_ports,
+	.opened = open_ports,
 	.ready = ready,
 	.turn = turn,
 	.stop = stop,

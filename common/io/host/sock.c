@@ -223,10 +223,9 @@ static int remove_stale_socket(const struct sockaddr_un *sa, struct ash_error *r
 	return 0;
 }
 
-int ash_sock_listen_unix(const char *path, struct ash_error *ret_err)
+int ash_sock_vacate_unix(const char *path, struct ash_error *ret_err)
 {
 	struct sockaddr_un sa = {.sun_family = AF_UNIX};
-	int fd, err;
 
 	if (strlen(path) >= sizeof(sa.sun_path)) {
 		*ret_err =
@@ -235,9 +234,17 @@ int ash_sock_listen_unix(const char *path, struct ash_error *ret_err)
 		return -ENAMETOOLONG;
 	}
 	memcpy(sa.sun_path, path, strlen(path) + 1);
-	err = remove_stale_socket(&sa, ret_err);
+	return remove_stale_socket(&sa, ret_err);
+}
+
+int ash_sock_listen_unix(const char *path, struct ash_error *ret_err)
+{
+	struct sockaddr_un sa = {.sun_family = AF_UNIX};
+	int fd, err = ash_sock_vacate_unix(path, ret_err);
+
 	if (err)
 		return err;
+	memcpy(sa.sun_path, path, strlen(path) + 1);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0) {
 		err = errno;

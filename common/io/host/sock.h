@@ -56,6 +56,8 @@ int ash_sock_listen_absent(const struct ash_endpoint *at, struct ash_error *ret_
  * that has died, but not one in use. The messages refer to the option --socket.
  */
 int ash_sock_listen_unix(const char *path, struct ash_error *ret_err);
+/* Only its first step: fails if @path is in use, and removes a dead socket. Return: 0 or -errno. */
+int ash_sock_vacate_unix(const char *path, struct ash_error *ret_err);
 
 /*
  * Descriptors from this number on are left for what the process opens by itself: files, disks,

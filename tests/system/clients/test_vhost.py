@@ -287,6 +287,18 @@ def test_a_fenced_guest_fails_until_it_restarts(cluster):
     assert client.read(0, 512) == b"a" * 512
 
 
+def test_a_hypervisor_that_connects_while_the_volume_is_lost_gets_its_handshake(cluster):
+    server = serve(cluster, "lost")
+    cluster.ashlar("volume", "unmap", "lost", "sdc1")
+    server.wait_log("event=export_lost")
+    client = vhost.Client(server.socket("lost"))
+    assert client.wait(client.submit(WRITE, 0, b"b" * 512))[0] == IOERR
+    cluster.ashlar("volume", "map", "lost", "sdc1")
+    server.wait_log("event=export_back")
+    client.reset()
+    assert client.read(0, 512) == bytes(512)
+
+
 def test_read_only(cluster):
     client = vhost.Client(serve(cluster, "readonly", options=["--read-only"]).socket("readonly"))
     assert client.offered & vhost.F_RO

@@ -23,6 +23,7 @@ ashlar_dependency(INIH inih)
 ashlar_dependency(BLKID blkid)
 ashlar_dependency(GNUTLS gnutls>=3.6.13) # HKDF, binary PSK identities and the key log function
 ashlar_dependency(GMP gmp)
+ashlar_dependency(HOGWEED hogweed) # X25519, which GnuTLS 3.7 uses but does not export
 
 # libev has no pkg-config file.
 find_path(EV_INCLUDE_DIR ev.h REQUIRED)

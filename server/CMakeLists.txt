@@ -29,6 +29,6 @@ install(TARGETS ashlar-helper RUNTIME DESTINATION ${helper_dir})
 
 ashlar_folder_sources(agent agent)
 ashlar_program(ashlar-agent ${agent})
-target_link_libraries(ashlar-agent PRIVATE ashlar_server_link ashlar_mgmt)
+target_link_libraries(ashlar-agent PRIVATE ashlar_server_link ashlar_mgmt ashlar_mdm_backup)
 target_compile_definitions(ashlar-agent PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 install(TARGETS ashlar-agent RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})

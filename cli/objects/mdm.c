@@ -198,11 +198,16 @@ const struct cli_verb cli_mdm_verbs[] = {
 	{"mdm", "backup", "Save the MDM state to a file",
 	 "Runs online. The backup of a secure cluster contains its keys.",
 	 "ashlar mdm backup /backup/prod.mdm", cli_backup_opts, cli_mdm_backup, NULL},
+	{"mdm", "recovery-key", "Create the key for the automatic MDM backups",
+	 "The servers' agents keep a backup of the MDM state, whose secrets only this key decrypts. The\n"
+	 "cluster does not store it. With a file that has a key, the command registers or confirms that one.",
+	 "ashlar mdm recovery-key prod.key", cli_recovery_key_opts, cli_mdm_recovery_key, NULL},
 	{"mdm", "restore", "Restore a backup after the loss of every MDM",
-	 "First run `ashlar-mdm --import-backup FILE` on an empty MDM that the SDSs can reach, and\n"
-	 "start it. It brings the backup up to date from the maps that the SDSs have saved. Without\n"
-	 "a backup, take one from an outdated MDM with `ashlar mdm backup --address`, or import the\n"
-	 "file \"map\" from an SDS's state directory.",
-	 "ashlar mdm restore --address 10.0.0.1:6611", cli_restore_opts, cli_mdm_restore, NULL},
+	 "Run it as root on a server that had an MDM. It brings that server's automatic backup up to date\n"
+	 "from the maps that the SDSs have saved, and the agents then set up the other MDMs. For any other\n"
+	 "backup, or the file \"map\" of an SDS, run `ashlar-mdm --import-backup FILE` on an empty MDM,\n"
+	 "start it, and give --address.",
+	 "ashlar mdm restore --recovery-key prod.key --apply", cli_restore_opts, cli_mdm_restore,
+	 NULL},
 	{0},
 };

@@ -7,8 +7,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/security/security.h"
+#include "cli/server/agents.h"
+#include "cli/server/mdm_restore.h"
 #include "common/io/host/file.h"
 #include "common/map/map_file.h"
+
+#define PLAN_S 60
+#define TRUST_S 600 /* for the operator to visit the other servers */
 
 const struct cli_opt cli_backup_opts[] = {
 	{.name = "out",
@@ -25,11 +31,24 @@ const struct cli_opt cli_backup_opts[] = {
 };
 
 const struct cli_opt cli_restore_opts[] = {
+	{.name = "recovery-key",
+	 .type = CLI_TEXT,
+	 .arg = "FILE",
+	 .help = "restore this server's automatic backup with that key"},
+	{.name = "new-ca",
+	 .type = CLI_FLAG,
+	 .help = "restore it without the key; users and other secrets are lost"},
+	{.name = "backup",
+	 .type = CLI_TEXT,
+	 .arg = "FILE",
+	 .help = "an automatic backup from another server"},
+	{.name = "accept-outdated-backup",
+	 .type = CLI_FLAG,
+	 .help = "although it lacks changes of users, credentials or hosts"},
 	{.name = "address",
 	 .type = CLI_TEXT,
 	 .arg = "IP:PORT",
-	 .help = "--listen address of the MDM that imported the backup",
-	 .required = true},
+	 .help = "or: --listen address of an MDM that has imported a backup"},
 	{.name = "apply", .type = CLI_FLAG, .help = "carry out the plan (default: only show it)"},
 	{CLI_NAME_OPT("lost-sds", "SDS that is also permanently lost"), .many = true},
 	{CLI_NAME_OPT("lost-device", "lost device of a surviving SDS"), .many = true},
@@ -39,11 +58,11 @@ const struct cli_opt cli_restore_opts[] = {
 	{0},
 };
 
-static Pb__Reply *ask(const struct cli_args *a, Pb__Request *req, Pb__Reply__RCase expected,
-		      struct ash_error *ret_err)
+/* @address: "" for the leader. */
+static Pb__Reply *ask(const struct cli_args *a, const char *address, Pb__Request *req,
+		      Pb__Reply__RCase expected, struct ash_error *ret_err)
 {
-	bool direct = cli_given(a, "address");
-	Pb__Reply *reply = cli_ask(a, direct ? cli_text(a, "address") : NULL, req, direct, ret_err);
+	Pb__Reply *reply = cli_ask(a, *address ? address : NULL, req, *address, ret_err);
 
 	if (!reply || reply->r_case == expected)
 		return reply;
@@ -99,7 +118,7 @@ int cli_mdm_backup(const struct cli_args *a)
 	}
 	req.r_case = PB__REQUEST__R_BACKUP;
 	req.backup = &body;
-	reply = ask(a, &req, PB__REPLY__R_BACKUP, &err);
+	reply = ask(a, cli_text(a, "address"), &req, PB__REPLY__R_BACKUP, &err);
 	if (!reply)
 		return cli_fail(a, &err);
 	ash_map_file_add_packed(&file, reply->backup->state.data, reply->backup->state.len);
@@ -174,6 +193,11 @@ static json_t *plan_json(const Pb__RestorePlan *plan)
 			 texts_json(plan->blockers, plan->n_blockers), "applied", plan->applied);
 }
 
+static bool is_automatic(const struct cli_args *a)
+{
+	return cli_given(a, "recovery-key") || cli_given(a, "new-ca");
+}
+
 static int show_plan(const struct cli_args *a, const Pb__RestorePlan *plan)
 {
 	json_t *json = plan_json(plan);
@@ -193,7 +217,10 @@ static int show_plan(const struct cli_args *a, const Pb__RestorePlan *plan)
 		cli_line(a->out, "warning: ", plan->warnings[i]);
 	for (size_t i = 0; i < plan->n_blockers; i++)
 		cli_line(a->out, "blocked: ", plan->blockers[i]);
-	if (plan->applied)
+	if (plan->applied && is_automatic(a))
+		fputs("restored with 1 MDM; the agents add the others once the CA is rotated\n",
+		      a->out);
+	else if (plan->applied)
 		fprintf(a->out,
 			"restored with 1 MDM; set ASHLAR_MDM=%s and add more with `ashlar mdm switch`\n",
 			cli_text(a, "address"));
@@ -203,13 +230,41 @@ static int show_plan(const struct cli_args *a, const Pb__RestorePlan *plan)
 	return cli_written(a);
 }
 
-int cli_mdm_restore(const struct cli_args *a)
+static struct ash_error check_restore_options(const struct cli_args *a)
 {
+	if (cli_given(a, "recovery-key") + cli_given(a, "new-ca") + cli_given(a, "address") > 1 ||
+	    (is_automatic(a) && a->mdms))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--recovery-key, --new-ca and the address of an MDM exclude each other");
+	if (!is_automatic(a) && !cli_given(a, "address"))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"give --recovery-key, --new-ca or --address; see `ashlar mdm restore --help`");
+	if (!is_automatic(a) && (cli_given(a, "backup") || cli_given(a, "accept-outdated-backup")))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--backup and --accept-outdated-backup need --recovery-key or --new-ca");
+	return ash_error_ok();
+}
+
+static bool awaits_trust(const struct cli_args *a, const Pb__RestorePlan *plan)
+{
+	bool missing = false;
+
+	for (size_t i = 0; i < plan->n_sources; i++)
+		missing |= !strcmp(plan->sources[i]->state, "missing");
+	return missing && plan->n_blockers && cli_given(a, "new-ca") && cli_given(a, "apply");
+}
+
+static Pb__Reply *request_plan(const struct cli_args *a, const char *address,
+			       struct ash_error *ret_err)
+{
+	struct cli_args step =
+		is_automatic(a) ? cli_step(a, cli_given(a, "new-ca") ? TRUST_S : PLAN_S) : *a;
 	Pb__Restore body = PB__RESTORE__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Reply *reply = NULL;
-	struct ash_error err;
-	int code;
 
 	body.apply = cli_given(a, "apply");
 	body.accept_loss = cli_given(a, "accept-data-loss");
@@ -217,19 +272,57 @@ int cli_mdm_restore(const struct cli_args *a)
 	body.n_lost_sds = cli_value(a, "lost-sds")->count;
 	body.lost_devices = cli_value(a, "lost-device")->list;
 	body.n_lost_devices = cli_value(a, "lost-device")->count;
+	body.reassign_mdms = is_automatic(a);
+	body.needs_latest = is_automatic(a) && !cli_given(a, "accept-outdated-backup");
 	req.r_case = PB__REQUEST__R_RESTORE;
 	req.restore = &body;
 	do {
 		pb__reply__free_unpacked(reply, NULL);
-		reply = ask(a, &req, PB__REPLY__R_RESTORE, &err);
-		if (!reply)
-			return cli_fail(a, &err);
-	} while (reply->restore->waiting && cli_pause(a));
+		reply = ask(&step, address, &req, PB__REPLY__R_RESTORE, ret_err);
+	} while (reply && (reply->restore->waiting || awaits_trust(a, reply->restore)) &&
+		 cli_pause(&step));
+	return reply;
+}
+
+/* The rotation waits for a lost server, which only the operator may leave out. */
+static int finish(const struct cli_args *a, const Pb__RestorePlan *plan)
+{
+	struct ash_error err;
+
+	if (cli_given(a, "lost-sds") || cli_given(a, "lost-device")) {
+		fputs("ashlar: `ashlar status` shows what is left to do; if a server is lost, run `ashlar security rotate --force`\n",
+		      stderr);
+		return 0;
+	}
+	err = cli_restore_await_agents(a, plan->mdms);
+	if (ash_failed(&err)) {
+		cli_line(stderr, "ashlar: ", err.message);
+		return ash_code_exit(err.code);
+	}
+	if (!a->json)
+		fputs("healthy\n", a->out);
+	return cli_written(a);
+}
+
+int cli_mdm_restore(const struct cli_args *a)
+{
+	struct ash_error err = check_restore_options(a);
+	char own[CLI_RESTORE_ADDRESS_TEXT] = "";
+	cli_auto_reply Pb__Reply *reply = NULL;
+	int code;
+
+	if (!ash_failed(&err) && is_automatic(a))
+		err = cli_restore_import(a, own);
+	cli_ignore_agent_credentials();
+	if (!ash_failed(&err))
+		reply = request_plan(a, *own ? own : cli_text(a, "address"), &err);
+	if (!reply)
+		return cli_fail(a, &err);
 	code = show_plan(a, reply->restore);
 	if (!code && reply->restore->n_blockers) {
 		fputs("ashlar: the restore is blocked; nothing changed\n", stderr);
 		code = ash_code_exit(ASH_E_STATE);
 	}
-	pb__reply__free_unpacked(reply, NULL);
-	return code;
+	return !code && reply->restore->applied && is_automatic(a) ? finish(a, reply->restore)
+								   : code;
 }

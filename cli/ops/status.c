@@ -158,6 +158,12 @@ static const struct cli_col sealing_cols[] = {
 	{0},
 };
 
+static const struct cli_col backup_cols[] = {
+	{"MDM backup      ", "taken", CLI_COL_TEXT},
+	{"  on servers", "server_count", CLI_COL_NUMBER},
+	{0},
+};
+
 static const struct cli_col reads_cols[] = {
 	{"Reads per second", "iops", CLI_COL_NUMBER},
 	{"  same host %", "host_percent", CLI_COL_NUMBER},
@@ -263,6 +269,14 @@ static bool has_blocked_writes(const json_t *alerts)
 	return false;
 }
 
+/* Not among the reasons, which are empty in a healthy cluster. */
+static void warn_without_recovery_key(FILE *out, const json_t *backup)
+{
+	if (backup && !text_of(backup, "recovery_key_id"))
+		fputs("Warning: the automatic MDM backups lack the users and keys; run `ashlar mdm recovery-key FILE`,\nand keep that file outside the cluster.\n",
+		      out);
+}
+
 static void for_people(const struct cli_args *a, const json_t *status)
 {
 	const json_t *alerts = json_object_get(status, "alerts"), *item;
@@ -271,6 +285,8 @@ static void for_people(const struct cli_args *a, const json_t *status)
 
 	cli_fields(a->out, status, cols);
 	cli_fields(a->out, json_object_get(status, "capacity"), capacity_cols);
+	if (json_object_get(status, "mdm_backup"))
+		cli_fields(a->out, json_object_get(status, "mdm_backup"), backup_cols);
 	if (json_object_get(status, "sealing"))
 		cli_fields(a->out, json_object_get(status, "sealing"), sealing_cols);
 	if (json_integer_value(json_object_get(json_object_get(status, "reads"), "iops")))
@@ -295,6 +311,7 @@ static void for_people(const struct cli_args *a, const json_t *status)
 	if (json_integer_value(json_object_get(status, "failed_pgs")) || has_blocked_writes(alerts))
 		fputs("For the volumes whose I/O waits, see `ashlar volume list --state blocked`.\n",
 		      a->out);
+	warn_without_recovery_key(a->out, json_object_get(status, "mdm_backup"));
 	warn_unless_enforced(a->out, json_string_value(json_object_get(status, "security")));
 }
 
@@ -370,6 +387,12 @@ static void add_no_leader(Pb__QueryReply *q)
 				    "failover are suspended, and no volume can be opened"));
 }
 
+static json_t *mdm_backup(const Pb__MdmBackupStatus *status)
+{
+	return ash_view_object(ash_mdm_backup_fields, &(struct ash_subject){.audience = ASH_CLI},
+			       status);
+}
+
 static int status(const struct cli_args *a)
 {
 	struct ash_error err, no_leader;
@@ -393,6 +416,8 @@ static int status(const struct cli_args *a)
 						    &(struct ash_subject){.audience = ASH_CLI,
 									  .reported = reply->query},
 						    NULL));
+	if (reply->query->mdm_backup)
+		json_object_set_new(value, "mdm_backup", mdm_backup(reply->query->mdm_backup));
 	if (ash_drill_running(reply->query->drills))
 		json_object_set_new(value, "drill",
 				    drill_stored_json(ash_drill_running(reply->query->drills)));

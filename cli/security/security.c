@@ -2,7 +2,10 @@
 /* ashlar security: mode, status, rotation and revocation. */
 #include "cli/security/security.h"
 
+#include <stdlib.h>
+
 #include "common/base/role.h"
+#include "common/mgmt/enrol.h"
 #include "common/tls/cert.h"
 
 const char *cli_security_mode_name(Pb__SecurityMode mode)
@@ -191,8 +194,19 @@ static int status(const struct cli_args *a)
 	return cli_security_report(a, ash_error_ok(), true);
 }
 
+/* They have only the role Monitor, so nothing is lost. */
+void cli_ignore_agent_credentials(void)
+{
+	struct ash_holder holder;
+
+	ash_holder_init(&holder, &(struct ash_mgmt_opts){.role = "cli"});
+	if (holder.read_only)
+		setenv("ASHLAR_CREDENTIALS", "none", 1);
+}
+
 static int enable(const struct cli_args *a)
 {
+	cli_ignore_agent_credentials();
 	return cli_security_report(a, cli_security_enable(a), false);
 }
 
@@ -323,6 +337,9 @@ const struct cli_verb cli_security_verbs[] = {
 	{"security", "join", "Enrol this host with a join token",
 	 "For clients that are not running yet, and for scripts. Daemons enrol themselves.",
 	 "ashlar security join --kind sdc", cli_join_opts, cli_security_join, NULL},
+	{"security", "trust", "Let this host's daemons trust the CA of a restored cluster",
+	 "Run it as root, after `ashlar mdm restore --new-ca`. The daemons need no restart.",
+	 "ashlar security trust CERTIFICATE", cli_trust_opts, cli_security_trust, NULL},
 	{"security", "issue", "Write a credentials file for a script",
 	 "Use it with ASHLAR_CREDENTIALS=FILE. Earlier credentials of that name are revoked.",
 	 "ashlar security issue --name nagios --role Monitor --out nagios.pem",

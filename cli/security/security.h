@@ -23,6 +23,8 @@ extern const struct cli_verb cli_security_verbs[], cli_token_verbs[];
 
 /* security.c */
 const char *cli_security_mode_name(Pb__SecurityMode mode);
+/* For a verb that works on an open cluster, which the credentials of this host's agent predate. */
+void cli_ignore_agent_credentials(void);
 /* reply->security is set; or NULL and *ret_err. */
 Pb__Reply *cli_security_status(const struct cli_args *a, struct ash_error *ret_err);
 struct ash_error cli_security_change(const struct cli_args *a, Pb__SecurityChange *change);
@@ -45,6 +47,12 @@ void cli_encryption_print(FILE *out, const json_t *encryption, bool enforced);
 
 /* security_enable.c. Checks the verb's --fingerprint values, if it has any. */
 struct ash_error cli_security_enable(const struct cli_args *a);
+
+/* trust.c */
+extern const struct cli_opt cli_trust_opts[];
+int cli_security_trust(const struct cli_args *a);
+/* As that verb. @ret_count: the daemons that now trust the CA. */
+struct ash_error cli_trust_ca(const char *text, unsigned *ret_count);
 
 /* token.c */
 extern const struct cli_opt cli_join_opts[];

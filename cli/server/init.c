@@ -207,7 +207,8 @@ static int show(const struct cli_args *a, const struct local_server *s, const st
 			"  ashlar join '%s'\n"
 			"`ashlar join --token -` reads it from standard input, and keeps it out of the "
 			"shell's history.\nThen, here:\n"
-			"  ashlar server accept --all\n  ashlar device add --all\n",
+			"  ashlar server accept --all\n  ashlar device add --all\n"
+			"To be able to restore the cluster in full, run `ashlar mdm recovery-key FILE`.\n",
 			o->token);
 	return code ? code : cli_written(a);
 }

@@ -304,6 +304,21 @@ static struct ash_error refuse_client_token(const struct cli_args *a, struct loc
 		s->name);
 }
 
+/* The SDS has enrolled under a CA that the agent does not know, or the agent has no key. */
+static bool agent_is_disowned(void)
+{
+	struct ash_credentials *sds = server_daemon_credentials(ASH_AGENT_ROLE(SDS));
+	struct ash_credentials *own =
+		ash_credentials_load(AGENT_CREDENTIALS, &(struct ash_error){0});
+	bool disowned = sds != NULL;
+
+	for (size_t i = 0; sds && own && i < own->authorities; i++)
+		disowned &= !ash_der_equal(&own->authority[i], &sds->authority[sds->issuer]);
+	ash_credentials_free(sds);
+	ash_credentials_free(own);
+	return disowned;
+}
+
 struct ash_error local_prepare(const struct cli_args *a, struct local_server *s, const char *name,
 			       const char *mdms)
 {
@@ -324,7 +339,11 @@ struct ash_error local_prepare(const struct cli_args *a, struct local_server *s,
 			ASH_E_EXISTS,
 			"this host has already joined as a client; to start afresh, run `ashlar reset`");
 	snprintf(marker, sizeof(marker), SERVER_COMMAND_MARKER, s->command);
-	if (!server_settings_have("agent", marker) && (!mdms || adopts(s)))
+	/* After a restore without keys, a server returns as what it was. */
+	if (adopts(s) && !s->client && !server_settings_have("agent", marker) &&
+	    agent_is_disowned())
+		s->command = "join";
+	else if (!server_settings_have("agent", marker) && (!mdms || adopts(s)))
 		return ash_error_make(
 			ASH_E_EXISTS,
 			"this server has already joined a cluster; to start afresh, run `ashlar reset`");
@@ -657,6 +676,20 @@ Pb__Reply *local_own_status(const struct cli_args *a, const struct local_server 
 	return NULL;
 }
 
+/* A gateway holds no data. If the SDS is of the token's cluster, it need not keep the agent out. */
+static bool is_stale_gateway(Pb__AgentRole role, const struct ash_token *token)
+{
+	struct ash_credentials *sds = server_daemon_credentials(ASH_AGENT_ROLE(SDS));
+	struct ash_credentials *c =
+		role == ASH_AGENT_ROLE(GATEWAY) ? server_daemon_credentials(role) : NULL;
+	bool stale = c && sds && server_credentials_trust(sds, token->ca_fingerprint) &&
+		     !server_credentials_trust(c, token->ca_fingerprint);
+
+	ash_credentials_free(sds);
+	ash_credentials_free(c);
+	return stale;
+}
+
 struct ash_error local_register(const struct cli_args *a, struct local_server *s,
 				const struct ash_token *token)
 {
@@ -666,14 +699,20 @@ struct ash_error local_register(const struct cli_args *a, struct local_server *s
 		return enrol_as_agent(a, s, token);
 	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
 	     role++)
-		err = check_enrolled(a, s, token, role);
+		if (!is_stale_gateway(role, token))
+			err = check_enrolled(a, s, token, role);
 	if (!ash_failed(&err))
 		err = enrol_as_agent(a, s, token);
 	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
 	     role++) {
 		struct ash_credentials *c = server_daemon_credentials(role);
 
-		if (c)
+		if (c && is_stale_gateway(role, token))
+			fprintf(stderr,
+				"ashlar: warning: the gateway has the credentials of a former CA; delete " SERVER_STATE_ROOT
+				"/gateway/credentials, and run `ashlar token create --kind gateway --name %s | ashlar token install`\n",
+				s->name);
+		else if (c)
 			err = claim_server(a, s, token, role, c);
 		ash_credentials_free(c);
 	}

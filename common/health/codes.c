@@ -609,6 +609,10 @@ const struct ash_reason_code ash_reason_codes[] = {
 	{.code = "BACKUP_OUTDATED",
 	 .meaning = "The last MDM backup predates the current CA.",
 	 .action = "Run `ashlar mdm backup FILE`."},
+	{.code = "MDM_BACKUP_LATE",
+	 .meaning = "No server has stored the latest [automatic MDM "
+		    "backup](../failures/disaster-recovery.md#backing-up-the-mdm-state).",
+	 .action = "Start the agents, or free space on their system disks."},
 	{.code = "CREDENTIAL_DROPPED",
 	 .meaning = "A node or script missed a forced CA rotation.",
 	 .action = "Enrol it again, or revoke it."},

@@ -175,6 +175,18 @@ bool ash_cert_is_trusted(const struct ash_der *cert, const struct ash_der *ancho
 	       !gnutls_x509_crt_verify(crt, &ca, 1, flags, &status) && !status;
 }
 
+bool ash_cert_is_self_signed(const struct ash_der *cert)
+{
+	const unsigned flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS |
+			       GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS |
+			       GNUTLS_VERIFY_DO_NOT_ALLOW_SAME;
+	auto_crt crt = NULL;
+	unsigned status;
+
+	return !import_crt(&crt, cert) && !gnutls_x509_crt_verify(crt, &crt, 1, flags, &status) &&
+	       !status;
+}
+
 bool ash_cert_matches_key(const struct ash_key_pair *pair)
 {
 	uint8_t public_key[ASH_KEY_BYTES];

@@ -34,6 +34,7 @@ int ash_cert_issue(const struct ash_key_pair *ca, const struct ash_identity *sub
 int ash_cert_identity(const struct ash_der *cert, struct ash_identity *ret_identity);
 /* @anchor is @cert itself or the CA that signed it. Ignores validity periods. */
 bool ash_cert_is_trusted(const struct ash_der *cert, const struct ash_der *anchor);
+bool ash_cert_is_self_signed(const struct ash_der *cert);
 bool ash_cert_matches_key(const struct ash_key_pair *pair);
 /* SHA-256 in hex. Returns @text. */
 const char *ash_cert_fingerprint(const void *der, size_t bytes, char text[ASH_FINGERPRINT_TEXT]);

@@ -46,6 +46,7 @@ extern struct ash_view ash_class_view;
 /* cluster.c */
 extern struct ash_view ash_system_view, ash_mdm_view, ash_clock_view, ash_event_view;
 extern struct ash_view ash_alert_view;
+extern const struct ash_attr ash_mdm_backup_fields[]; /* of a pb.MdmBackupStatus */
 /* The view's fields, after "id" and "etag". */
 extern const struct ash_attr ash_event_item[];
 /* Of a pb.Component in the report of an upgrade. */

@@ -160,6 +160,12 @@ groups:
         annotations:
           summary: "The last MDM backup predates a CA rotation; run ashlar mdm backup"
           runbook_url: 'https://{{ range query "topk(1, ashlar_system_health)" }}{{ .Labels.instance }}{{ end }}/manual/reference/codes.html#BACKUP_OUTDATED'
+      - alert: AshlarMdmBackupLate
+        expr: max without (instance) (ashlar_system_health_reasons{code="MDM_BACKUP_LATE"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "No server has a current backup of the MDM state; see ashlar status"
+          runbook_url: 'https://{{ range query "topk(1, ashlar_system_health)" }}{{ .Labels.instance }}{{ end }}/manual/reference/codes.html#MDM_BACKUP_LATE'
       - alert: AshlarPlaintextRefused
         expr: max without (instance) (ashlar_encryption_sender_state{state="refused"}) > 0
         for: 1m

@@ -251,6 +251,16 @@ static void write_clock(struct writer *w, const Pb__ClockStatus *clock)
 	fprintf(w->out, "%s %.3f\n", w->name, clock->offset_ms / 1e3);
 }
 
+static void write_mdm_backup(struct writer *w, const Pb__MdmBackupStatus *backup)
+{
+	if (!backup)
+		return;
+	family(w, GW_KIND(NONE), "mdm_backup_servers", "Servers that have a current MDM backup.");
+	fprintf(w->out, "%s %u\n", w->name, backup->servers);
+	family(w, GW_KIND(NONE), "recovery_key_set", "1 if the MDM backups have a recovery key.");
+	fprintf(w->out, "%s %d\n", w->name, *backup->key_id != '\0');
+}
+
 static void write_certificate(struct writer *w)
 {
 	const char *name = "ashlar_gateway_certificate_expiry_timestamp_seconds";
@@ -708,6 +718,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	r->content_type = CONTENT_TYPE;
 	write_health(&w, r->sample->status);
 	write_clock(&w, r->sample->status->clock);
+	write_mdm_backup(&w, r->sample->status->mdm_backup);
 	write_certificate(&w);
 	write_directories(&w, r->sample->status);
 	write_replication(&w, r->sample->status->replication);

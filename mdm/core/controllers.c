@@ -63,6 +63,7 @@
 	X(media) \
 	X(latency) \
 	X(agents) \
+	X(mdm_backups) \
 	X(windows) \
 	X(quorum) \
 	X(service_levels) \

@@ -194,6 +194,10 @@ struct mdm_port {
 	void (*look_up)(struct mdm_port *port, const Pb__DirectoryLookup *lookup,
 			void (*done)(void *arg, const Pb__DirectoryResult *result), void *arg);
 	Pb__Authority *(*new_authority)(struct mdm_port *port);
+	/* ash_mdm_backup_pack(). NULL in the simulator. */
+	ProtobufCBinaryData (*pack_backup)(const Pb__MdmBackupFile *plain,
+					   const Pb__RecoveryLock *lock,
+					   const ProtobufCBinaryData *trailer);
 	/* NULL if the cluster has no CA or the key is invalid. */
 	Pb__Grant *(*certify)(struct mdm_port *port, const struct ash_identity *identity);
 	/*

@@ -39,6 +39,11 @@ static const struct ash_option options[] = {
 	 .help = "with --import-backup: restore with security off, if the backup's CA is obsolete; "
 		 "delete the file \"credentials\" of every node and restart it",
 	 .kind = ASH_OPTION_FLAG},
+	{"recovery-key", "FILE", .help = "with --import-backup: decrypt an automatic backup",
+	 .kind = ASH_OPTION_ACTION},
+	{"new-ca", NULL,
+	 .help = "with --import-backup: use an automatic backup without its recovery key",
+	 .kind = ASH_OPTION_FLAG},
 	{"readdress", "NAME=IP:PORT/IP:RAFTPORT,...",
 	 .help = "record new addresses of members; give every MDM the same list",
 	 .kind = ASH_OPTION_ACTION},
@@ -93,14 +98,20 @@ static int run_offline(const struct ash_conf *conf)
 	const char *state_dir = ash_conf_get(conf, "state-dir", NULL);
 	const char *backup = ash_conf_get(conf, "import-backup", NULL);
 	const char *members = ash_conf_get(conf, "readdress", NULL);
-	bool without_keys = ash_conf_get(conf, "without-keys", NULL);
+	const struct mdm_import how = {.without_keys = ash_conf_get(conf, "without-keys", NULL),
+				       .new_ca = ash_conf_get(conf, "new-ca", NULL),
+				       .recovery_key = ash_conf_get(conf, "recovery-key", NULL)};
 	struct ash_error err;
 
-	if (without_keys && !backup)
+	if (how.without_keys && !backup)
 		return usage("--without-keys needs --import-backup");
+	if ((how.new_ca || how.recovery_key) && !backup)
+		return usage("--recovery-key and --new-ca need --import-backup");
+	if (how.new_ca && (how.recovery_key || how.without_keys))
+		return usage("--new-ca excludes --recovery-key and --without-keys");
 	if (!backup && !members)
 		return -1;
-	err = backup ? mdm_import_backup(state_dir, backup, without_keys)
+	err = backup ? mdm_import_backup(state_dir, backup, &how)
 		     : mdm_readdress(state_dir, members);
 	if (err.code == ASH_E_USAGE)
 		return usage(err.message);

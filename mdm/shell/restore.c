@@ -12,8 +12,10 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/file.h"
 #include "common/io/host/state_file.h"
+#include "common/tls/mdm_backup.h"
 #include "mdm/core/request/restore/restore.h"
-#include "mdm/shell/shell_int.h"
+#include "mdm/core/state/restore/automatic.h"
+#include "mdm/shell/security.h"
 
 #define REPLY_NS 200000000ull /* for the reply to leave before all connections are closed */
 
@@ -23,12 +25,71 @@ static const char *imported_path(const char *state_dir, char buf[ASH_STATE_PATH_
 	return buf;
 }
 
-static struct mdm_state *load(const char *path, struct ash_error *ret_err)
+static struct ash_error choose_trailer(const Pb__MdmBackupFile *file, const struct mdm_import *how,
+				       ProtobufCBinaryData *ret_trailer)
+{
+	struct ash_recovery_key key;
+	struct ash_error err;
+
+	if (how->recovery_key) {
+		err = ash_recovery_key_load(how->recovery_key, &key);
+		return ash_failed(&err) ? err : ash_mdm_backup_decrypt(file, &key, ret_trailer);
+	}
+	if (!how->new_ca && !how->without_keys)
+		return ash_error_make(ASH_E_USAGE,
+				      "it is an automatic one; give --recovery-key or --new-ca");
+	mdm_set_bytes(ret_trailer, file->public_trailer.data, file->public_trailer.len);
+	return ash_error_ok();
+}
+
+static struct mdm_state *read_automatic(const struct ash_map_file *bytes,
+					const struct mdm_import *how, struct ash_error *ret_err)
+{
+	Pb__MdmBackupFile *file = ash_mdm_backup_unpack(bytes->data, bytes->bytes);
+	struct ash_map_file snapshot = {0};
+	ProtobufCBinaryData trailer = {0};
+	struct mdm_state *st = NULL;
+
+	*ret_err = file ? choose_trailer(file, how, &trailer)
+			: ash_error_make(ASH_E_INVALID, "damaged; use another server's backup");
+	if (file && !ash_failed(ret_err)) {
+		ash_map_file_append(&snapshot, file->map.data, file->map.len);
+		if (trailer.len)
+			ash_map_file_append(&snapshot, trailer.data, trailer.len);
+		st = mdm_restore(snapshot.data, snapshot.bytes, ret_err);
+	}
+	if (st && !st->system) {
+		*ret_err = ash_error_make(ASH_E_INVALID, "it has no system");
+		mdm_state_free(st);
+		st = NULL;
+	}
+	if (st && !how->recovery_key) { /* nothing vouches for the plain text */
+		Pb__Secrets *public = mdm_public_secrets(st->secrets);
+
+		ash_pb_free(st->secrets);
+		st->secrets = public;
+	}
+	free(snapshot.data);
+	free(trailer.data);
+	ash_pb_free(file);
+	return st;
+}
+
+static struct mdm_state *load(const char *path, const struct mdm_import *how,
+			      struct ash_error *ret_err)
 {
 	struct ash_map_file file = {0};
 	int rv = ash_file_read(path, ASH_MAP_FILE_MAX_BYTES, &file.data, &file.bytes);
-	struct mdm_state *st = rv ? NULL : mdm_backup_read(&file, ret_err);
+	struct mdm_state *st = NULL;
 
+	if (!rv && ash_mdm_backup_has_magic(file.data, file.bytes))
+		st = read_automatic(&file, how, ret_err);
+	else if (!rv && (how->recovery_key || how->new_ca))
+		*ret_err = ash_error_make(
+			ASH_E_INVALID,
+			"--recovery-key and --new-ca are for an automatic backup, which this is not");
+	else if (!rv)
+		st = mdm_backup_read(&file, ret_err);
 	free(file.data);
 	if (rv)
 		*ret_err = ash_error_make(ASH_E_STATE, "%s", strerror(-rv));
@@ -61,15 +122,35 @@ static struct ash_error store(const char *state_dir, const struct mdm_state *st)
 		st->version, st->system->name);
 }
 
-struct ash_error mdm_import_backup(const char *state_dir, const char *path, bool without_keys)
+/* A repeated import keeps its CA, which hosts may trust by now. */
+static struct ash_error give_new_ca(const char *state_dir, struct mdm_state *st)
+{
+	const struct ash_state_dir dir = {.path = state_dir, .flag = "--state-dir"};
+	char path[ASH_STATE_PATH_BYTES], text[2 * sizeof(struct ash_der) + 1];
+	struct ash_error err;
+	struct mdm_state *earlier =
+		load(imported_path(state_dir, path), &(struct mdm_import){0}, &err);
+	Pb__Authority *ca = earlier && mdm_new_ca(earlier) ? ash_pb_clone(mdm_new_ca(earlier))
+							   : shell_new_authority(NULL);
+
+	mdm_start_with_new_ca(st, ca);
+	err = ash_state_write(&dir, ASH_MDM_NEW_CA_FILE,
+			      ash_hex_format(ca->certificate.data, ca->certificate.len, text));
+	ash_pb_free(ca);
+	mdm_state_free(earlier);
+	return err;
+}
+
+struct ash_error mdm_import_backup(const char *state_dir, const char *path,
+				   const struct mdm_import *how)
 {
 	struct mdm_identity who = {.lock_fd = -1};
 	struct ash_error err;
-	struct mdm_state *st = load(path, &err);
+	struct mdm_state *st = load(path, how, &err);
 
 	if (!st)
 		return err;
-	if (without_keys || !st->system->security_mode)
+	if (how->without_keys || !st->system->security_mode)
 		mdm_drop_keys(st);
 	if (st->system->security_mode && !st->secrets->security)
 		err = ash_error_make(
@@ -85,6 +166,8 @@ struct ash_error mdm_import_backup(const char *state_dir, const char *path, bool
 			ASH_E_EXISTS,
 			"%s holds the state of system \"%s\"; try `ashlar mdm recover` first, or move its contents away",
 			state_dir, who.system_name);
+	if (!ash_failed(&err) && how->new_ca)
+		err = give_new_ca(state_dir, st);
 	if (!ash_failed(&err))
 		err = store(state_dir, st);
 	if (who.lock_fd >= 0)
@@ -173,7 +256,7 @@ struct ash_error shell_restore_start(struct mdm_shell *sh)
 		return ash_error_make(
 			ASH_E_INVALID,
 			"a backup is restored on a manager; start without --tie-breaker");
-	st = load(path, &err);
+	st = load(path, &(struct mdm_import){0}, &err);
 	if (!st)
 		return err;
 	if (shell_is_wildcard(&listen))

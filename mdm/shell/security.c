@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/state_file.h"
+#include "common/tls/mdm_backup.h"
 
 #define TICK_S 0.25
 #define REFRESH_MS 1000
@@ -23,7 +24,7 @@ static void random_bytes(struct mdm_port *port, void *buf, size_t bytes)
 	ash_crypto_random(buf, bytes);
 }
 
-static Pb__Authority *new_authority(struct mdm_port *port)
+Pb__Authority *shell_new_authority(struct mdm_port *port)
 {
 	Pb__Authority ca = PB__AUTHORITY__INIT;
 	struct ash_key_pair pair;
@@ -260,8 +261,9 @@ struct ash_error shell_security_open(struct mdm_shell *sh)
 
 	sh->port.random_bytes = random_bytes;
 	sh->port.sha256 = ash_crypto_sha256;
-	sh->port.new_authority = new_authority;
+	sh->port.new_authority = shell_new_authority;
 	sh->port.certify = certify;
+	sh->port.pack_backup = ash_mdm_backup_pack;
 	memcpy(opts.uuid, sh->who.uuid, 16);
 	snprintf(opts.name, sizeof(opts.name), "%s", sh->name);
 	ash_holder_init(&s->holder, &opts);

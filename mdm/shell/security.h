@@ -23,6 +23,8 @@ struct shell_security {
 
 /* Once the identity is open, before anything listens. Also fills in the port's cryptography. */
 struct ash_error shell_security_open(struct mdm_shell *sh);
+/* A new CA, for ash_pb_free(). @port may be NULL. */
+Pb__Authority *shell_new_authority(struct mdm_port *port);
 void shell_security_close(struct mdm_shell *sh);
 /* Follows the replicated state; cheap if that has not changed. From the loop only. */
 void shell_security_update(struct mdm_shell *sh);

@@ -16,6 +16,7 @@
  * @disk_names: a digest of the kernel's list of disks when they were last read.
  * @bundle: the last support bundle, until it has been fetched.
  * @located: the helper's last answer about a path.
+ * @backup: the header of the stored MDM backup, or NULL. @backup_error: of the last offer.
  */
 struct agent {
 	const char *state_dir, *configured_mdms;
@@ -25,6 +26,8 @@ struct agent {
 	uint64_t inspected_s, services_due_ns, health_due_ns;
 	uint8_t disk_names[ASH_DIGEST_BYTES];
 	Pb__AgentResult *bundle, *located;
+	Pb__MdmBackupHeader *backup;
+	struct ash_error backup_error;
 };
 
 /* main.c. The reply has an AgentReply; NULL and *@ret_err on failure. */
@@ -38,6 +41,12 @@ void agent_inspect_due(struct agent *agent);
 
 /* orders.c. Free the result with ash_pb_free(). */
 Pb__AgentResult *agent_execute(struct agent *agent, const Pb__AgentOrder *order);
+
+/* mdm_backup.c */
+/* Sets agent->backup from the file. */
+void agent_read_backup(struct agent *agent);
+/* Fetches and stores the backup that the leader offers. */
+void agent_fetch_backup(struct agent *agent, const Pb__MdmBackupPart *offer);
 
 /* export_auth.c: runs until a stop signal. */
 struct ash_error agent_serve_export_auth(const char *mdms, const char *state_dir);

@@ -17,7 +17,7 @@
 
 static const struct ash_option options[] = {
 	{"mdm", "LIST", "MDM addresses (default $ASHLAR_MDM)", NULL, ASH_OPTION_SETTING},
-	{"state-dir", "DIR", "credentials and uploaded releases", SERVER_AGENT_DIR,
+	{"state-dir", "DIR", "credentials, MDM backups and uploaded releases", SERVER_AGENT_DIR,
 	 ASH_OPTION_SETTING},
 	{"export-auth", "DIR",
 	 "only renew the credentials of the exports with this state directory", NULL,
@@ -120,6 +120,8 @@ static void note_state(struct loop *l, int state, const char *why)
 static void turn(void *arg)
 {
 	Pb__AgentRequest poll = PB__AGENT_REQUEST__INIT;
+	Pb__MdmBackupHeader none = PB__MDM_BACKUP_HEADER__INIT;
+	Pb__MdmBackupHeld held = PB__MDM_BACKUP_HELD__INIT;
 	struct ash_error err = ash_error_ok();
 	struct loop *l = arg;
 	struct agent *agent = &l->agent;
@@ -129,6 +131,9 @@ static void turn(void *arg)
 	poll.version = (char *)ASHLAR_VERSION;
 	poll.inventory = agent->reported ? NULL : agent->inventory;
 	poll.result = l->result;
+	held.header = agent->backup ?: &none;
+	held.problem = agent->backup_error.message;
+	poll.backup = &held;
 	reply = agent_call(agent, &poll, &err);
 	if (!reply) {
 		note_state(l, err.code, err.message);
@@ -139,6 +144,8 @@ static void turn(void *arg)
 	agent->reported = !reply->agent->wants_inventory;
 	ash_pb_free(l->result);
 	l->result = reply->agent->order ? agent_execute(agent, reply->agent->order) : NULL;
+	if (reply->agent->backup_part)
+		agent_fetch_backup(agent, reply->agent->backup_part);
 	ash_pb_free(reply);
 }
 
@@ -165,12 +172,14 @@ static struct ash_error run(void)
 		    .code)
 		*l.agent.members = '\0';
 	use_members(&l.agent);
+	agent_read_backup(&l.agent);
 	ash_daemon_block_signals();
 	ash_daemon_serve(0, turn, &l);
 	ash_pb_free(l.result);
 	ash_pb_free(l.agent.inventory);
 	ash_pb_free(l.agent.bundle);
 	ash_pb_free(l.agent.located);
+	ash_pb_free(l.agent.backup);
 	return err;
 }
 

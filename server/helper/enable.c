@@ -234,6 +234,19 @@ static struct ash_error enable_optional(const struct plan *p, const char *writte
 	return server_enable_unit(p->unit);
 }
 
+/* The cluster is running, so a restore that was only planned here has been applied elsewhere. */
+static struct ash_error discard_import(const struct plan *p)
+{
+	struct ash_error err = SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "stop", p->unit);
+
+	if (!ash_failed(&err) &&
+	    ((unlink(SERVER_STATE_ROOT "/mdm/" ASH_CREDENTIALS_FILE) && errno != ENOENT) ||
+	     unlink(SERVER_STATE_ROOT "/mdm/restore")))
+		return ash_error_make(ASH_E_STATE, "cannot delete the imported backup: %s",
+				      strerror(errno));
+	return err;
+}
+
 struct ash_error helper_enable(const struct helper_request *r, bool from_root)
 {
 	struct plan p;
@@ -249,6 +262,11 @@ struct ash_error helper_enable(const struct helper_request *r, bool from_root)
 		err = check_request(&p, from_root, fresh);
 	if (!ash_failed(&err) && ash_agent_role_is_optional(r->role))
 		return enable_optional(&p, written);
+	if (!ash_failed(&err) && r->role == ASH_AGENT_ROLE(MDM) && r->token.kind &&
+	    server_has_state(r->role, "restore")) {
+		err = discard_import(&p);
+		outdated = true;
+	}
 	if (!ash_failed(&err) && fresh && r->role != ASH_AGENT_ROLE(SDS))
 		err = prepare_account(&p);
 	/* Units hide the MDM's directory only if it exists when they start. */

@@ -17,6 +17,7 @@
 #define SERVER_STATE_ROOT "/var/lib/ashlar"
 #define SERVER_AGENT_DIR SERVER_STATE_ROOT "/server"
 #define SERVER_MEMBERS_FILE "members" /* in that directory: the MDMs that the agent has learned */
+#define SERVER_MDM_BACKUP_FILE "mdm-backup" /* likewise */
 #define SERVER_GATEWAY_TLS_DIR "/etc/ashlar/gateway"
 #define SERVER_GATEWAY_CERTIFICATE SERVER_GATEWAY_TLS_DIR "/cert.pem"
 #define SERVER_BUNDLE_MAX_BYTES (256U << 20)

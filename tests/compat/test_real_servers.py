@@ -207,7 +207,7 @@ def test_every_mdm_is_lost_and_restored_by_the_manual(site: Site) -> None:
     assert "certificate is not trusted" in refusal(first, "status")
 
     page = (ROOT / "docs/failures/disaster-recovery.md").read_text()
-    section = page.split("# Loss of every MDM\n")[1].split("\n#")[0]
+    section = page.split("# Restoring by hand\n")[1].split("\n#")[0]
     for number, command in re.findall(r"^host(\d)# (.*)", section, re.M):
         hosts[int(number) - 1].run(f"set -o pipefail; {command}")
     assert members(second) == before

@@ -54,7 +54,7 @@ ashlar_fuzz_target(qcow2 LIBS ashlar_backup)
 ashlar_fuzz_target(sdr FORMAT SOURCES ../unit/sdr/site.c ../unit/mdm/cmd.c
   LIBS ashlar_sdr_core ashlar_mdm_core cmocka)
 ashlar_fuzz_target(conf LIBS ashlar_base)
-ashlar_fuzz_target(credentials LIBS ashlar_ctl)
+ashlar_fuzz_target(credentials LIBS ashlar_ctl ashlar_mdm_backup)
 ashlar_objects_of(request ashlar-helper request)
 ashlar_fuzz_target(helper SOURCES ${request} LIBS ashlar_server_disks)
 ashlar_fuzz_target(vhost LIBS ashlar_vhost_device)

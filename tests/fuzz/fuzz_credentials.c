@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: MIT
-/* Join tokens, credentials files, certificates, grants and the start of a TLS handshake. */
+/* Join tokens, credentials files, certificates, grants, recovery keys and backups, and a TLS
+ * handshake. */
 #include <errno.h>
 #include <sys/socket.h>
 
 #include "common/base/clean.h"
 #include "common/io/control/ctl_stream.h"
+#include "common/tls/mdm_backup.h"
 #include "common/tls/tls.h"
 #include "common/tls/token.h"
 #include "tests/fuzz/fuzz.h"
@@ -57,6 +59,24 @@ static void check_certificate(struct ash_credentials *own, const uint8_t *data, 
 	FUZZ_CHECK(!ash_cert_is_trusted(&own->own.certificate, &cert));
 }
 
+/* The input gets a valid checksum, but cannot have the tag of the cipher. */
+static void check_backup(const uint8_t *data, size_t size)
+{
+	static const char magic[8] = {'A', 'S', 'H', 'M', 'D', 'M', 'B', '1'};
+	const size_t prefix = sizeof(magic) + ASH_DIGEST_BYTES;
+	ash_auto_free uint8_t *bytes = memcpy(ash_xcalloc(1, prefix + size), magic, sizeof(magic));
+	struct ash_recovery_key key = {{0}};
+	ProtobufCBinaryData trailer;
+	Pb__MdmBackupFile *file;
+
+	ash_recovery_key_parse((const char *)data, size, &key);
+	memcpy(bytes + prefix, data, size);
+	ash_crypto_sha256(data, size, bytes + sizeof(magic));
+	file = ash_mdm_backup_unpack(bytes, prefix + size);
+	FUZZ_CHECK(!file || ash_mdm_backup_decrypt(file, &key, &trailer).code);
+	pb__mdm_backup_file__free_unpacked(file, NULL);
+}
+
 static void check_handshake(const struct ash_credentials *own, const uint8_t *data, size_t size)
 {
 	struct ash_identity peer;
@@ -85,6 +105,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	/* The corpus holds no private key, so each input is also tried around a fresh one. */
 	check_spliced(own, text);
 	check_certificate(own, data, size);
+	check_backup(data, size);
 	if (size && data[0] == ASH_TLS_FIRST_BYTE)
 		check_handshake(own, data, size);
 	return 0;

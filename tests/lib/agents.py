@@ -52,10 +52,10 @@ class Server:
                                        *options,
                                        fails=fails)
 
-    def report(self, *disks: dict[str, Any]) -> None:
+    def report(self, *disks: dict[str, Any], **fields: Any) -> None:
         """Polls once, without waiting for an order."""
         connection = Connection(self.cluster, str(self.file))
-        connection.send(request(id=2, agent={"op": POLL, "inventory": {"disks": disks}}))
+        connection.send(request(id=2, agent={"op": POLL, "inventory": {"disks": disks}, **fields}))
         connection.call(ping={})
 
 

@@ -162,6 +162,8 @@ static const struct ash_attr agent[] = {
 	{"module_missing", ASH_ATTR_BOOL, "The module is not built for the running kernel or a newer one",
 	 .flags = ASH_ATTR_NULLABLE, .when = uses_module, .get = module_missing,
 	 ASH_GAUGE("module_missing", "1 while the kernel module is not built for the next boot")},
+	{"mdm_backup_unix_ms", ASH_ATTR_NUMBER, "When the MDM backup that it keeps was taken", ASH_UNIT_UNIX_MS,
+	 ASH_ATTR_NULLABLE, .stored = "mdm_backup_unix_ms", .cli = "mdm_backup"},
 	{ASH_GAUGE_ONLY("connected", "1 while the server's agent is connected"), .get = connected},
 	{ASH_GAUGE_ONLY("failing_disks", "Disks of the server that predict their failure"), .get = failing},
 	{ASH_GAUGE_ONLY("disk_wear_percent", "Of the server's most worn disk"), .get = highest_wear},

@@ -156,6 +156,15 @@ static const struct ash_attr mdm[] = {
 ASH_VIEW(ash_mdm_view, mdm, &ash_mdm_table, .list = ASH_LIST(status, mdms), .id = "id",
 	 .report = mdm_report, .metric = "mdm", .labels = "mdm=$name");
 
+const struct ash_attr ash_mdm_backup_fields[] = {
+	{"server_count", ASH_ATTR_NUMBER, "Servers that have a current one", .stored = "servers"},
+	{"taken_unix_ms", ASH_ATTR_NUMBER, "When the newest of those was taken", ASH_UNIT_UNIX_MS,
+	 ASH_ATTR_NULLABLE, .stored = "taken_unix_ms", .cli = "taken"},
+	{"recovery_key_id", ASH_ATTR_TEXT, "Null until `ashlar mdm recovery-key` has made one",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "key_id", .cli = "recovery_key_id"},
+	{0},
+};
+
 /* ---------------------------------------------------------------- the clock */
 
 ASH_GET_NUMBER(leader_ms, Pb__ClockStatus, o->unix_ms + (uint64_t)o->offset_ms);

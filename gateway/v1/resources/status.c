@@ -26,6 +26,8 @@ static const struct ash_attr status_attrs[] = {
 	 .stored = "capacity.provisioned"},
 	{ASH_FIGURE("used_bytes", ASH_UNIT_BYTES, "used", "Stored data")},
 	{ASH_FIGURE("free_bytes", ASH_UNIT_BYTES, "free", "What thin volumes can still write")},
+	{"mdm_backup", ASH_ATTR_OBJECT, "The automatic backups of the MDM state; null without agents",
+	 .flags = ASH_ATTR_NULLABLE, .members = ash_mdm_backup_fields, .stored = "mdm_backup"},
 	{"drill_id", ASH_ATTR_ID, "The drill that is running", .flags = ASH_ATTR_NULLABLE},
 	{0},
 };
@@ -50,6 +52,7 @@ static bool load_status(struct v1_call *c, struct gw_table *table)
 	totals.failed_pgs = status->failed_pgs;
 	totals.capacity = status->capacity;
 	totals.sealing = status->sealing;
+	totals.mdm_backup = status->mdm_backup;
 	v1_insert(table, gw_view_system(c->r->view)->id, &totals);
 	return true;
 }

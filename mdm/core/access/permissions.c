@@ -49,6 +49,7 @@ static const struct access_permission table[] = {
 	ALLOW("sdr.*", MDM_AS_SDR),
 	ALLOW("target_heartbeat", MDM_AS_SDC),
 	ALLOW("agent.poll", MDM_AS_AGENT),
+	ALLOW("agent.mdm_backup", MDM_AS_AGENT),
 	CHANGE("agent.join", MDM_AS_AGENT),
 	CHANGE("agent.token", MDM_AS_AGENT),
 	CHANGE("agent.claim", MDM_AS_ASSIGNABLE),

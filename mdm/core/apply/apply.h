@@ -25,6 +25,8 @@ MDM_VERB(mdm_set);
 MDM_VERB(mdm_address);
 MDM_VERB(event);
 MDM_VERB(advisory);
+MDM_VERB(backup_stamp);
+MDM_VERB(recovery_key);
 MDM_VERB(access);
 MDM_VERB(encryption);
 MDM_VERB(domain_add);

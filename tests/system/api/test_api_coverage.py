@@ -76,6 +76,7 @@ WITHOUT = {
     "reads backups on its host": ["snapshot verify", "snapshot restore"],
     "concludes a transfer that skipped blocks": ["volume accept"],
     "reads or writes its host's files": ["support-bundle", "security enable", "security join", "security issue",
+                                         "mdm recovery-key", "security trust",
                                          "token install", "mdm backup", "version", "init", "join", "reset",
                                          "server install"],
     "runs commands and models on its host": ["host check", "drill list", "drill tune", "simulate"],

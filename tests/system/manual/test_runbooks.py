@@ -5,6 +5,7 @@ import os
 import pathlib
 import random
 import re
+import shlex
 
 import pytest
 
@@ -135,8 +136,83 @@ def test_loss_of_every_mdm(m):
     m.write(2)
     m.destroy_mdms(1, 2, 3)
     m.run(2, "systemctl start ashlar-sds")
-    m.follow("Loss of every MDM")
+    m.follow("Restoring by hand")
     m.verify()
+
+
+BACKUP = "var/lib/ashlar/server/mdm-backup"
+RESTORE = "ashlar mdm restore --recovery-key /var/lib/prod.key"
+
+
+def shown(m, host, command):
+    return json.loads(m.run(host, f"ashlar {command} --json 2>/dev/null"))
+
+
+def refusal(m, host, command):
+    out, code = m.hosts[machine(host)].run(command)
+    assert code, out
+    return out
+
+
+def wait_for_backups(m, unlike=b""):
+    wait_until("the backups", 60, lambda: m.path(1, BACKUP).read_bytes() != unlike
+               and shown(m, 1, "status")["mdm_backup"]["server_count"] == 4)
+
+
+def assert_whole(m):
+    assert sorted(row["role"] for row in shown(m, 1, "mdm list")["mdms"]) == ["manager", "manager", "tie-breaker"]
+    wait_until("the agents", 60, lambda: [row["state"] for row in shown(m, 1, "server agents")["agents"]]
+               == ["connected"] * 5)
+    wait_until("a status without reasons", 60, lambda: not shown(m, 1, "status")["reasons"])
+    assert shown(m, 1, "status")["security"] == "enforced"
+    m.verify()
+
+
+def test_the_agents_complete_a_restore(m):
+    m.follow("Backing up the MDM state")
+    wait_for_backups(m)
+    old = m.path(1, BACKUP).read_bytes()
+    m.run(1, "echo 'correct horse' | ashlar user create later --role Monitor")
+    wait_for_backups(m, unlike=old)
+    assert "needs no restore" in refusal(m, 1, RESTORE)
+    m.stop_sds(2)
+    m.write(2)
+    m.destroy_mdms(1, 2, 3)
+    for host in (1, 2, 3):
+        m.run(host, "systemctl restart ashlar-mdm ashlar-agent ashlar-sds")
+    m.run(CLIENT, "systemctl restart ashlar-agent ashlar-export-auth")
+
+    # The tie-breaker only plans, and with an old backup.
+    m.path(3, "var/lib/old").write_bytes(old)
+    m.path(3, "var/lib/prod.key").write_bytes(m.path(1, "var/lib/prod.key").read_bytes())
+    assert "--accept-outdated-backup" in refusal(m, 3, f"{RESTORE} --backup /var/lib/old --apply")
+    assert "nothing changed; if" in m.run(3, f"{RESTORE} --backup /var/lib/old --accept-outdated-backup")
+    m.run(3, "systemctl stop ashlar-mdm")
+    assert m.follow("Loss of every MDM").endswith("healthy")
+    assert "later" in m.run(2, "ashlar user list")
+    assert_whole(m)
+
+
+def test_a_restore_without_the_recovery_key(m):
+    wait_for_backups(m)
+    m.destroy_mdms(1, 2, 3)
+    (_, restore), *trusts = prompted(section("Without the recovery key"), "shell-session")
+    m.run(1, f"{{ {restore} >/run/restore 2>&1 & }}")
+    log = m.path(1, "run/restore")
+    ca, = wait_until("the new CA", 60, lambda: log.exists() and re.findall(r"trust (\w+)\n", log.read_text()))
+    assert "whole certificate" in refusal(m, 2, f"ashlar security trust {ca[:-2]}")
+    for host, command in (*trusts, ("host4", trusts[0][1])):
+        m.reader.run(host, command.replace("CERTIFICATE", shlex.quote(ca)))
+    m.run(1, "wait $! || { cat /run/restore; false; }")
+    m.write(2)
+    m.run(1, "echo 'correct horse' | ashlar user create admin --role SuperUser")
+    assert_whole(m)
+
+
+def test_a_restore_without_a_backup(m):
+    m.destroy_mdms(1, 2, 3)
+    m.follow("Without a backup file")
+    assert_whole(m)
 
 
 @pytest.mark.parametrize("lost", ["--lost-sds host1", "--lost-device host1-d1"])

@@ -350,6 +350,8 @@ static void put_daemon(struct mdm_state *st, Pb__Agent *agent, const Pb__AgentDa
 	Pb__AgentDaemon *old = ash_agent_daemon(agent, d->role), fresh = *d;
 
 	fresh.assigned_unix_ms = old ? old->assigned_unix_ms : st->unix_ms;
+	if (d->role == ASH_AGENT_ROLE(MDM) && d->key.len)
+		agent->mdm_vacant = false;
 	if (old && old->pending && !d->pending && !d->key.len)
 		revoke_assignment(st, agent, d->role);
 	if (old)

@@ -119,6 +119,11 @@ static void refuse_duplicates(const Pb__QueryReply *q)
 	}
 }
 
+static uint64_t backup_time(const struct agent_link *link)
+{
+	return link->backup ? link->backup->header->taken_unix_ms : 0;
+}
+
 Pb__AgentStatus *agent_status(struct mdm_service *svc, const Pb__Agent *agent)
 {
 	struct agent_link *link = agent_link(svc, agent);
@@ -130,6 +135,7 @@ Pb__AgentStatus *agent_status(struct mdm_service *svc, const Pb__Agent *agent)
 		s.connected = agent_is_connected(svc, agent);
 		s.version = link->version;
 		s.inventory = link->inventory;
+		s.mdm_backup_unix_ms = backup_time(link);
 		failure = server_health_check_services(svc, agent);
 		s.cause = ASH_CAUSE_OTHER;
 		s.problem = host_roles_problem(svc, agent, &s.failed_roles)
@@ -213,7 +219,7 @@ static struct ash_error check_stray_mdm(const struct mdm_state *st, const Pb__Ag
 			"next server that is accepted, or in a replacement by this one. To drop it, "
 			"disable ashlar-mdm there, and run `ashlar security revoke --kind mdm --name %s`",
 			d->name);
-	if (!d && s && s->running && !agent->adopted && agent->mdm_eligible &&
+	if (!d && s && s->running && !agent->adopted && agent->mdm_eligible && !agent->mdm_vacant &&
 	    !has_member_at(st, agent->address))
 		return ash_error_make(ASH_E_STATE,
 				      "its ashlar-mdm is no member; stop and disable it");

@@ -41,6 +41,7 @@ static void free_link(struct agent_link *link)
 		free_order(ORDER(it));
 	ash_list_remove(&link->node);
 	ash_pb_free(link->inventory);
+	ash_pb_free(link->backup);
 	free(link);
 }
 
@@ -378,6 +379,10 @@ void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Agen
 	link->heard_ns = svc_now(svc);
 	snprintf(link->version, sizeof(link->version), "%s", poll->version);
 	make_printable(link->version);
+	ash_pb_free(link->backup);
+	link->backup = !agent->client && poll->backup && poll->backup->header
+			       ? clean_copy(poll->backup)
+			       : NULL;
 	if (poll->inventory) {
 		bool fits = pb__inventory__get_packed_size(poll->inventory) <=
 			    (agent->client ? CLIENT_INVENTORY_MAX_BYTES : INVENTORY_MAX_BYTES);

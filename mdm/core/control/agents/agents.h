@@ -36,6 +36,9 @@ struct role_setup {
  * @setup: the order that enables a daemon, or 0. @retry_ns: when the next one may be given.
  * @stopped_ns: by role, when an inventory first showed that service as stopped; or 0.
  * @problem: why an assigned daemon has not joined yet.
+ * @backup: from its last poll; NULL if it keeps no MDM backup.
+ * @offered_id, @offered_ns: the backup that it was last offered, and when.
+ * @prompted_ns: a poll that is older is answered at once, so that the agent sends another.
  */
 struct agent_link {
 	struct ash_list node, orders;
@@ -46,6 +49,8 @@ struct agent_link {
 	bool judged, has_package;
 	uint64_t setup, retry_ns;
 	struct role_setup roles[ASH_AGENT_ROLES];
+	Pb__MdmBackupHeld *backup;
+	uint64_t offered_id, offered_ns, prompted_ns;
 	char problem[ASH_ERROR_TEXT];
 };
 

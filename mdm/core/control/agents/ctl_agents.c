@@ -77,11 +77,13 @@ struct ash_error agent_check_address(const struct mdm_state *st, const Pb__Agent
 bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role)
 {
 	const Pb__AgentService *service;
+	bool vacant;
 
 	if (agent->adopted || agent->client || ash_agent_daemon(agent, role))
 		return false;
 	service = ash_agent_service(agent_inventory(svc, agent), role);
-	return service && !service->enabled && !service->running &&
+	vacant = role == ASH_AGENT_ROLE(MDM) && agent->mdm_vacant;
+	return service && (vacant || (!service->enabled && !service->running)) &&
 	       mdm_agent_is_active(svc->st, agent) && agent_is_connected(svc, agent) &&
 	       mdm_daemon_name_is_free(svc->st, role, agent->name) &&
 	       !agent_check_address(svc->st, agent).code;

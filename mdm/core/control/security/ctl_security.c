@@ -4,6 +4,7 @@
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/restore/automatic.h"
 
 #define IDLE_MS 500
 /* Logged-in users are not tracked, so a running command needs time to renew. Those that renewed
@@ -161,6 +162,12 @@ void ctl_security_backed_up(struct mdm_service *svc)
 	proposer_submit(svc, PROPOSER_CREDENTIALS, &cmd, NULL, NULL);
 }
 
+/* They follow each rotation, and have warnings of their own. */
+static bool has_automatic_backups(const struct mdm_state *st)
+{
+	return mdm_backups_are_automatic(st) && mdm_automatic_backups(st)->lock;
+}
+
 /* Warns while a rotation waits, and about the holders and the backup that one left behind. */
 static void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
@@ -172,7 +179,8 @@ static void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
 			       "security status`",
 			       count);
 	warn_dropped(svc->st, q);
-	if (mdm_security(svc->st)->backup_ca.len && ca_missing_from_backup(svc->st))
+	if (mdm_security(svc->st)->backup_ca.len && ca_missing_from_backup(svc->st) &&
+	    !has_automatic_backups(svc->st))
 		mdm_reason_add(q, MDM_WARNING, "BACKUP_OUTDATED", NULL, NULL,
 			       "the last MDM backup predates the current CA, and would restore "
 			       "only with security off; run `ashlar mdm backup FILE`");

@@ -6,6 +6,7 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/apply/agents/agents.h"
 #include "mdm/core/control/agents/servers.h"
+#include "mdm/core/control/restore/mdm_backups.h"
 #include "mdm/core/request/security/security.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/security/security.h"
@@ -85,6 +86,7 @@ static void answer_when_due(struct svc_call *call)
 {
 	const Pb__Agent *agent = caller(call->session);
 	Pb__AgentReply body = PB__AGENT_REPLY__INIT;
+	Pb__MdmBackupPart offer;
 
 	if (agent && agent->accepted) {
 		body.wants_inventory = !agent_inventory(call->svc, agent);
@@ -92,14 +94,19 @@ static void answer_when_due(struct svc_call *call)
 	}
 	if (body.order && !mdm_agent_is_active(call->svc->st, agent))
 		body.order = NULL;
-	if (!agent || body.wants_inventory || body.order)
+	if (!body.order && mdm_agent_is_active(call->svc->st, agent) &&
+	    mdm_backups_offer(call->svc, agent, &offer))
+		body.backup_part = &offer;
+	if (!agent || body.wants_inventory || body.order || body.backup_part ||
+	    call->asked_ns < agent_link(call->svc, agent)->prompted_ns)
 		reply_to(call, &body);
 }
 
-/* Most ticks bring neither an order nor an acceptance. */
+/* Most ticks bring no order, acceptance or backup. */
 static void look_again(struct svc_call *call)
 {
-	uint64_t changes = agents_of(call->svc)->last_order + call->svc->st->applied;
+	uint64_t changes = agents_of(call->svc)->last_order + call->svc->st->applied +
+			   mdm_backups_latest(call->svc);
 
 	if (call->epoch == changes)
 		return;
@@ -116,10 +123,29 @@ static void take_poll(struct mdm_session *s, uint64_t id, const Pb__AgentRequest
 		agent_heard(s->svc, agent, r);
 	else
 		agent_link(s->svc, agent)->heard_ns = svc_now(s->svc);
+	call->asked_ns = svc_now(s->svc);
 	call->deadline_ns = svc_now(s->svc) + AGENT_POLL_MS * SVC_MS;
 	call->poll = look_again;
 	call->give_up = reply_plain;
 	answer_when_due(call);
+}
+
+static void send_backup(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
+{
+	Pb__AgentReply body = PB__AGENT_REPLY__INIT;
+	Pb__MdmBackupPart part;
+	struct ash_error err;
+
+	if (caller(s)->client || !caller(s)->accepted) {
+		refuse(s, id, "only an accepted server keeps a backup of the MDM state");
+		return;
+	}
+	err = mdm_backups_read(s->svc, r->backup_part, &part);
+	body.backup_part = &part;
+	if (ash_failed(&err))
+		svc_reply_error(s, id, &err);
+	else
+		reply_to(svc_call_new(s, id), &body);
 }
 
 /* ---------------------------------------------------------------- joining */
@@ -268,6 +294,8 @@ void svc_agent(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 		refuse(s, id, "this server has not finished joining; repeat `ashlar join TOKEN`");
 	else if (r->op == OP(TOKEN))
 		create_token(s, id, r);
+	else if (r->op == OP(MDM_BACKUP))
+		send_backup(s, id, r);
 	else
 		take_poll(s, id, r);
 }

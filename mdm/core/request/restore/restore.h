@@ -77,6 +77,11 @@ void restore_security_plan(const struct mdm_restoration *r, const struct mdm_sta
 void restore_security_apply(const struct mdm_restoration *r, const struct mdm_state *backup,
 			    struct mdm_state *st);
 
+/* restore_automatic.c */
+bool restore_backup_is_outdated(const struct mdm_state *backup, const struct restore_maps *maps);
+/* After restore_security_apply(): lets the agents set up every MDM but @own_name again. */
+void restore_reassign_mdms(struct mdm_state *st, const char *own_name);
+
 /* restore_replication.c. @st has just entered its new recovery epoch. */
 void restore_replication(const struct mdm_state *backup, struct mdm_state *st, bool accept_loss,
 			 Pb__RestorePlan *plan);

@@ -15,6 +15,7 @@
 #include "mdm/core/request/restore/restore.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/recover.h"
+#include "mdm/core/state/restore/automatic.h"
 #include "mdm/core/state/returned.h"
 #include "mdm/core/state/security/access.h"
 #include "mdm/core/state/targets/targets.h"
@@ -203,7 +204,11 @@ static const char *judge_sds(struct planner *p, const Pb__Sds *sds, const struct
 		       sds->name, sds->name);
 		return "labels-only";
 	}
-	if (restore_was_refused(p->r, ASH_ID_SDS, &sds->uuid))
+	if (mdm_new_ca(p->backup) && sds->uuid.len)
+		report(p, BLOCKER,
+		       "SDS \"%s\" is not reporting; let its server trust the new CA, or pass --lost-sds %s",
+		       sds->name, sds->name);
+	else if (restore_was_refused(p->r, ASH_ID_SDS, &sds->uuid))
 		report(p, BLOCKER,
 		       "SDS \"%s\" is running, but its certificate is from a CA that the backup lacks; import a newer backup, or this one with --without-keys",
 		       sds->name);
@@ -358,10 +363,21 @@ static void check_evidence(struct planner *p)
 		       "the mirrors of the lost devices take over; they are stale if they were dropped in a change that no SDS saved");
 	if (!p->r->witness_count)
 		report(p, BLOCKER,
-		       "no SDS has reported; if the old MDMs still run, no restore is needed");
+		       "no SDS has reported; if the old MDMs still run, no restore is needed; if another MDM has imported a backup too, stop that one");
 	if (uploading || listened_ms < SETTLE_MS)
 		report(p, BLOCKER, "reports are still arriving; try again");
 	p->plan->waiting = uploading || (p->plan->n_blockers && listened_ms < LISTEN_MS);
+}
+
+/* Of a backup that was taken by hand, the other warnings say enough. */
+static void check_stamp(struct planner *p)
+{
+	if (p->asked->reassign_mdms && restore_backup_is_outdated(p->backup, p->maps))
+		report(p, p->asked->needs_latest ? BLOCKER : WARNING,
+		       "this backup lacks a change of users, credentials or hosts that the SDSs know of, or is from a copy of the cluster%s",
+		       p->asked->needs_latest
+			       ? "; give another server's backup to --backup, or pass --accept-outdated-backup"
+			       : "");
 }
 
 /* The SDSs' maps do not have the initiators, because those come with secrets. */
@@ -494,6 +510,8 @@ static struct ash_error start_epoch(struct planner *p, uint64_t unix_ms)
 	if (ash_failed(&result.err))
 		return result.err;
 	restore_security_apply(p->r, p->backup, st);
+	if (p->asked->reassign_mdms)
+		restore_reassign_mdms(st, self.name);
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (p->incomplete && !pool->table)
 			mdm_note_loss(st, pool->id);
@@ -518,6 +536,7 @@ struct ash_error restore_plan(struct mdm_restoration *r, const struct mdm_state 
 	}
 	mdm_set_string(&plan->system, p.st->system->name);
 	plan->backup_version = backup->version;
+	plan->mdms = (uint32_t)backup->table[PB__KIND__KIND_MDM].count;
 	plan->version = p.newest = p.st->version;
 	mdm_reconcile_diff(backup, p.st, plan);
 	resolve_lost(&p, PB__KIND__KIND_SDS, asked->lost_sds, asked->n_lost_sds, &p.lost_sds);
@@ -525,6 +544,7 @@ struct ash_error restore_plan(struct mdm_restoration *r, const struct mdm_state 
 		     &p.lost_devices);
 	choose_time(&p, unix_ms);
 	check_evidence(&p);
+	check_stamp(&p);
 	check_publications(&p);
 	restore_security_plan(r, backup, p.st, plan);
 	if (!plan->n_blockers)

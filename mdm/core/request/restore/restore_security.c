@@ -7,6 +7,7 @@
 #include "mdm/core/apply/security/security.h"
 #include "mdm/core/request/restore/restore.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/restore/automatic.h"
 #include "mdm/core/state/security/data_keys.h"
 #include "mdm/core/state/security/encryption.h"
 
@@ -109,12 +110,19 @@ void restore_security_plan(const struct mdm_restoration *r, const struct mdm_sta
 				&plan->warnings, &plan->n_warnings,
 				"sdc \"%s\" has a certificate from a CA that the backup lacks; enrol it again afterwards",
 				sdc->name);
-	if (mdm_security_mode(backup))
+	if (mdm_security_mode(backup) && !mdm_new_ca(backup))
 		plan_unheard(r, plan);
-	if (mdm_security_mode(backup))
+	if (mdm_new_ca(backup))
 		mdm_security_note(
 			&plan->warnings, &plan->n_warnings,
-			"users, API keys and revocations return to the state of the backup; repeat later changes, and take a new backup once the CA has been rotated");
+			"without the recovery key, users, API keys, scripts, directories, publications, replication peers, backup targets and the audit log are lost, and each host must trust the new CA");
+	else if (mdm_security_mode(backup))
+		mdm_security_note(
+			&plan->warnings, &plan->n_warnings,
+			"users, API keys and revocations return to the state of the backup; repeat later changes%s",
+			mdm_automatic_backups(backup)->lock
+				? ""
+				: ", and take a new backup once the CA has been rotated");
 	else if (mdm_security_mode(st))
 		mdm_security_note(
 			&plan->warnings, &plan->n_warnings,
@@ -171,7 +179,7 @@ void restore_security_apply(const struct mdm_restoration *r, const struct mdm_st
 		st->system->trust_epoch = sec->epoch = sec->revision = st->version;
 		recertify_holders(st);
 	}
-	if (ca && mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING))
+	if (ca && !mdm_new_ca(backup) && mdm_gate_enabled(st, ASH_GATE_CREDENTIAL_TRACKING))
 		mdm_set_bytes(&sec->backup_ca, ca->certificate.data, ca->certificate.len);
 	MDM_EACH(backup, PB__KIND__KIND_DOMAIN, Pb__Domain, domain)
 		if (!mdm_domain(st, domain->id))

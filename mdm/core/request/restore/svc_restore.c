@@ -103,6 +103,7 @@ static void keep_if_newest(struct restore_maps *maps, uint64_t domain, const Pb_
 		return;
 	}
 	maps->of[i].version = map->version;
+	maps->of[i].backup_stamp = map->system->backup_stamp;
 	maps->of[i].file.bytes = 0;
 	ash_map_file_add(&maps->of[i].file, map);
 }

@@ -13,7 +13,7 @@
 #include "mdm/core/state/state.h"
 
 struct mdm_domain_map {
-	uint64_t domain, version;
+	uint64_t domain, version, backup_stamp;
 	struct ash_map_file file; /* replays without error */
 	bool overrules;		  /* the backup may be from a reverted MDM, with a higher version */
 	bool used;		  /* set by mdm_reconcile() */

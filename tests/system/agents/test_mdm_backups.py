@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: MIT
+"""What the leader hands to the agents. tests/system/manual/test_runbooks.py restores it with real ones."""
+import pathlib
+
+from lib.access import SECURE, Shell, create_user, messages, new_session
+from lib.agents import POLL, Server
+from lib.client_agents import Client
+from lib.gateway import Api
+from lib.wait import wait_until
+
+FETCH, PREFIX_BYTES = "AGENT_MDM_BACKUP", 40
+
+
+def fetch(server, held):
+    """The offer that follows a poll, the file, and its contents."""
+    def offer():
+        return server.ask(op=POLL, inventory={}, backup={"header": held}).agent.backup_part
+    part = wait_until("an offer", 30, lambda: (each := offer()).id and each)
+    data = server.ask(op=FETCH, backup_part={"id": part.id}).agent.backup_part.data
+    assert len(data) == part.total
+    return part, data, messages()["pb.MdmBackupFile"].FromString(data[PREFIX_BYTES:])
+
+
+def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
+    c = make_cluster(*SECURE, "--mdm", "1", "--gateway", "--pgs", "32")
+    create_user(c, "alice", "Monitor")
+    server, pending = Server(c, "keeper", adopted=True), Server(c, "pending")
+    server.accept()
+    _, _, first = fetch(server, {})
+    assert not first.encrypted_trailer and not c.status()["reasons"]
+    assert "ashlar mdm recovery-key FILE" in Shell(c)("status")
+    for other in (pending, Client(c, "hv1", role="HOST_NONE")):
+        assert "only an accepted server" in other.ask(op=FETCH, backup_part={"id": first.header.id}).error.message
+
+    key, wrong = tmp_path / "key", tmp_path / "wrong"
+    new_session(c, "bob", "Administrator")("mdm", "recovery-key", wrong, fails="SuperUser")
+    made = c.ashlar("mdm", "recovery-key", key, "--timeout", "1")
+    Shell(c)("mdm", "recovery-key", wrong, fails=f"has the recovery key {made['recovery_key_id']}")
+    assert not wrong.exists() and key.stat().st_mode & 0o777 == 0o600
+    offer, data, second = fetch(server, first.header)
+    assert offer.descends and second.header.stamp != first.header.stamp
+    assert second.header.key_id == made["recovery_key_id"] and "recovery-key" not in Shell(c)("status")
+
+    c.ashlar("mdm", "backup", tmp_path / "whole")
+    secrets = messages()["pb.SnapshotTrailer"].FromString((tmp_path / "whole").read_bytes()[12:]).secrets
+    for secret in (secrets.security.authorities[0].private_key, secrets.access.users[0].password.ticket_key,
+                   secrets.data.domains[0].keys[0].key, secrets.mdm_backups.lock.proof):
+        assert secret and secret not in data
+
+    # An agent that has been in a copy of the cluster keeps what it has.
+    create_user(c, "carol", "Monitor")
+    second.header.stamp += 2
+    offer, data, third = fetch(server, second.header)
+    assert not offer.descends
+    server.report(backup={"header": third.header})
+    assert c.status()["mdm_backup"]["server_count"] == 1 and c.messages("RECOVERY_KEY_SET")
+    wait_until("the gauge", 30, lambda: "\nashlar_system_mdm_backup_servers 1\n" in Api(c).raw("GET", "/metrics").text)
+
+    pathlib.Path(tmp_path, "backup").write_bytes(data)
+    (tmp_path / "state").mkdir()
+    importing = "--state-dir", tmp_path / "state", "--import-backup", tmp_path / "backup"
+    assert "give --recovery-key or --new-ca" in c.run(*importing, program="ashlar-mdm").stderr
+    assert "imported map version" in c.run(*importing, "--recovery-key", key, program="ashlar-mdm").stdout

@@ -329,6 +329,7 @@ __attribute__((constructor)) static void init_issue_settings(void)
 static const struct cli_opt create_opts[] = {
 	{.name = "name", .verbatim = true},
 	{.name = "adopt", .type = CLI_FLAG},
+	{.name = "replace", .type = CLI_FLAG},
 	{.name = "ttl", .adapted = true},
 	{0},
 };

@@ -412,6 +412,7 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 		svc_reply_error(s, req->id, &err);
 		return;
 	}
+	s->heard_ns = svc_now(svc);
 	err = svc_admit(s, req);
 	if (ash_failed(&err)) {
 		svc_reply_error(s, req->id, &err);

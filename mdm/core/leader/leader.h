@@ -61,6 +61,7 @@ struct mdm_session {
 	Pb__PathReport *paths; /* the latest, or NULL */
 	uint64_t paths_ns;
 	struct ash_identity identity; /* from its certificate */
+	uint64_t heard_ns;	      /* of its latest request */
 	bool tls;
 	bool has_clock;
 	uint64_t clock_origin_ms;	/* its wall clock minus our monotonic clock, at HELLO */

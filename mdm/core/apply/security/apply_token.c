@@ -47,6 +47,10 @@ struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinT
 		return mdm_gate_require(st, ASH_GATE_AGENTS, "a server agent");
 	if (token->kind == ASH_ID_CLIENT && !mdm_gate_enabled(st, ASH_GATE_HOST_ROLES))
 		return mdm_gate_require(st, ASH_GATE_HOST_ROLES, "a client token");
+	if (token->replace && !mdm_gate_enabled(st, ASH_GATE_OPERATORS))
+		return mdm_gate_require(st, ASH_GATE_OPERATORS, "a token with --replace");
+	if (token->replace && !*token->name)
+		return ash_error_invalid("name", "a token with --replace needs --name");
 	/* Otherwise the tenant could probe and occupy the names of other hosts. */
 	if (token->kind == ASH_ID_CLIENT && token->tenant_id && !*token->name)
 		return ash_error_invalid("name", "the token of a tenant's client needs --name");

@@ -3,6 +3,7 @@
 #include "common/base/name.h"
 #include "common/base/uuid.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/request/security/holders.h"
 #include "mdm/core/request/security/security.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
@@ -41,16 +42,13 @@ static void reply_grant(struct mdm_session *s, uint64_t id, struct ash_identity 
 		ash_pb_free(reply.grant);
 }
 
-static void on_recorded(struct mdm_service *svc, void *arg, int result,
-			const struct mdm_result *res)
+static void reply_recorded(struct svc_call *call)
 {
+	struct mdm_service *svc = call->svc;
 	Pb__Reply reply = PB__REPLY__INIT;
-	struct svc_call *call = arg;
 	struct ash_identity identity;
 	const Pb__Credential *c;
 
-	if (!svc_call_passed(call, result, res))
-		return;
 	c = mdm_credential_by_key(svc->st, call->cmd->security->credential->key.data);
 	if (c && !c->revoked) {
 		identity = identity_of(svc->st, c);
@@ -59,6 +57,23 @@ static void on_recorded(struct mdm_service *svc, void *arg, int result,
 	svc_call_reply(call, &reply);
 	if (reply.grant)
 		ash_pb_free(reply.grant);
+}
+
+static void on_recorded(struct mdm_service *svc, void *arg, int result,
+			const struct mdm_result *res)
+{
+	if (svc_call_passed(arg, result, res))
+		reply_recorded(arg);
+}
+
+/* With the same key and token. */
+static const Pb__Credential *find_enrolled(const struct mdm_state *st, const Pb__Credential *c)
+{
+	const Pb__Credential *known = mdm_credential_by_key(st, c->key.data);
+
+	return known && !known->revoked && mdm_bytes_equal(&known->token_hash, &c->token_hash)
+		       ? known
+		       : NULL;
 }
 
 static void record(struct mdm_session *s, uint64_t id, Pb__SecurityOp op, Pb__Credential *c)
@@ -109,6 +124,67 @@ static bool outranks_token(const struct mdm_state *st, const Pb__Credential *c)
 	       token->role != previous->role && token->replaces_role != previous->role;
 }
 
+static void on_holders_silent(struct svc_call *call)
+{
+	const Pb__Credential *c = call->cmd->security->credential;
+	struct ash_error err;
+
+	call->poll = NULL;
+	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
+	call->give_up = svc_give_up;
+	err = svc_serves(call->svc) ? mdm_check(call->svc->st, call->cmd)
+				    : svc_not_leader(call->svc);
+	if (!ash_failed(&err))
+		svc_call_propose(call, call->cmd, on_recorded);
+	else if (find_enrolled(call->svc->st, c)) /* by an attempt whose caller gave up */
+		reply_recorded(call);
+	else
+		svc_call_error(call, &err);
+}
+
+static bool refuse_for_holder(struct svc_call *call)
+{
+	struct ash_error err = holders_check(call);
+
+	if (!ash_failed(&err))
+		return false;
+	audit_local(call->svc, &call->principal, "enrol", true, err.message);
+	svc_call_error(call, &err);
+	return true;
+}
+
+static void listen_for_holders(struct svc_call *call)
+{
+	refuse_for_holder(call);
+}
+
+static void end_listening(struct svc_call *call)
+{
+	if (!refuse_for_holder(call))
+		on_holders_silent(call);
+}
+
+/* The token is spent only after the earlier holders have had their chance to answer. */
+static void enrol(struct mdm_session *s, uint64_t id, Pb__Credential *c)
+{
+	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+	struct svc_call *call;
+
+	change.op = PB__SECURITY_OP__SECURITY_ENROL;
+	change.credential = c;
+	cmd.c_case = PB__COMMAND__C_SECURITY;
+	cmd.security = &change;
+	call = svc_call_new(s, id);
+	call->cmd = ash_pb_clone(&cmd);
+	call->asked_ns = svc_now(s->svc);
+	call->deadline_ns = holders_ask(call);
+	call->poll = listen_for_holders;
+	call->give_up = end_listening;
+	if (!call->deadline_ns)
+		on_holders_silent(call);
+}
+
 static void admit(struct mdm_session *s, uint64_t id, Pb__Credential *c)
 {
 	struct ash_error err = mdm_token_admits(s->svc->st, c);
@@ -124,7 +200,7 @@ static void admit(struct mdm_session *s, uint64_t id, Pb__Credential *c)
 		       "a SuperUser script has taken this name since the token was created; get a "
 		       "new one with `ashlar token create`");
 	else
-		record(s, id, PB__SECURITY_OP__SECURITY_ENROL, c);
+		enrol(s, id, c);
 }
 
 void svc_enrol(struct mdm_session *s, uint64_t id, const Pb__Enrol *r)
@@ -144,8 +220,9 @@ void svc_enrol(struct mdm_session *s, uint64_t id, const Pb__Enrol *r)
 	}
 	port->sha256(r->secret.data, r->secret.len, hash);
 	c.token_hash = (ProtobufCBinaryData){sizeof(hash), hash};
-	known = mdm_credential_by_key(st, r->key.data);
-	if (known && !known->revoked && mdm_bytes_equal(&known->token_hash, &c.token_hash)) {
+	c.key = r->key;
+	known = find_enrolled(st, &c);
+	if (known) {
 		reply_grant(s, id, identity_of(st, known));
 		return;
 	}
@@ -155,7 +232,6 @@ void svc_enrol(struct mdm_session *s, uint64_t id, const Pb__Enrol *r)
 		       "the join token has expired; get a new one with `ashlar token create`");
 		return;
 	}
-	c.key = r->key;
 	c.kind = r->kind;
 	c.uuid = r->uuid;
 	c.name = ash_name_check("holder", r->name).code

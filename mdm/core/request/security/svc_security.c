@@ -150,6 +150,8 @@ static bool has_leader_fields(const Pb__SecurityChange *r)
 	for (size_t i = 0; i < r->n_credentials; i++)
 		if (r->credentials[i]->recertify || r->credentials[i]->tenant_id)
 			return true;
+	if (r->token && r->token->replace && r->op != PB__SECURITY_OP__SECURITY_TOKEN_CREATE)
+		return true;
 	return (r->token && (r->token->replaces_role || r->token->guid.len)) ||
 	       (r->credential && (r->credential->recertify || r->credential->tenant_id));
 }

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/request/security/holders.h"
+
+#include <sys/param.h>
+
+#include "mdm/core/apply/security/security.h"
+#include "mdm/core/control/agents/agents.h"
+#include "mdm/core/state/gate.h"
+
+#define ANSWER_MS 3000
+#define UNPROMPTED_MS 7000 /* a gateway or replication daemon sends a request every 5 s */
+#define RECONNECT_MS 5000  /* after which every holder has found a new leader */
+#define HOLDERS_MAX (ASH_AGENT_ROLES + 1)
+
+/* @other_machine: known from the machine ids, whatever the addresses are. */
+struct holders {
+	const Pb__Credential *of[HOLDERS_MAX];
+	size_t count;
+	const Pb__Agent *agent;
+	bool other_machine;
+};
+
+static void add(struct holders *h, const Pb__Credential *c)
+{
+	if (c && !c->revoked && c->key.len == ASH_KEY_BYTES && h->count < HOLDERS_MAX)
+		h->of[h->count++] = c;
+}
+
+/* A token with a GUID comes from that host's own agent. An MDM has a check of its own. */
+static struct holders find(const struct mdm_state *st, const Pb__Credential *next)
+{
+	const Pb__JoinToken *token = mdm_token_find(st, &next->token_hash);
+	struct holders h = {0};
+
+	if (!mdm_gate_enabled(st, ASH_GATE_OPERATORS) || !token || token->replace ||
+	    token->guid.len || next->kind == ASH_ID_MDM || next->kind == ASH_ID_SCRIPT)
+		return h;
+	add(&h, mdm_credential_previous(st, next));
+	h.agent = ash_identity_is_agent(next->kind) ? mdm_agent_named(st, next->name) : NULL;
+	h.other_machine = h.agent && !mdm_bytes_equal(&h.agent->uuid, &next->uuid);
+	for (size_t i = 0; h.agent && h.agent->client && i < h.agent->n_daemons; i++)
+		add(&h, mdm_daemon_credential(st, h.agent->daemons[i]));
+	return h;
+}
+
+/* A machine may have several addresses, and a clone has another boot id. */
+static bool is_beside(const struct mdm_session *s, const struct svc_call *call)
+{
+	const Pb__Machine *own = call->session ? call->session->machine : NULL;
+
+	return !strcmp(s->principal.source, call->principal.source) ||
+	       (own && own->boot && s->machine && s->machine->boot == own->boot &&
+		s->machine->id == own->id);
+}
+
+static bool is_rival(const struct holders *h, const struct mdm_session *s,
+		     const struct svc_call *call)
+{
+	if (!h->other_machine && is_beside(s, call))
+		return false;
+	for (size_t i = 0; i < h->count; i++)
+		if (!memcmp(h->of[i]->key.data, s->identity.key, ASH_KEY_BYTES))
+			return true;
+	return false;
+}
+
+static void prompt_client(struct mdm_session *s)
+{
+	Pb__Push push = PB__PUSH__INIT;
+	Pb__Ping ping = PB__PING__INIT;
+
+	push.p_case = PB__PUSH__P_REPORT_IO;
+	push.report_io = &ping;
+	s->svc->port->push(s->svc->port, s, &push);
+}
+
+uint64_t holders_ask(const struct svc_call *call)
+{
+	const Pb__Credential *next = call->cmd->security->credential;
+	struct mdm_service *svc = call->svc;
+	const struct holders h = find(svc->st, next);
+	bool slow = next->kind == ASH_ID_GATEWAY || next->kind == ASH_ID_SDR;
+	uint64_t now = svc_now(svc), until_ns = agents_of(svc)->since_ns + RECONNECT_MS * SVC_MS;
+	bool connected = h.agent && h.other_machine && agent_is_connected(svc, h.agent);
+
+	if (h.agent) {
+		agent_link(svc, h.agent)->prompted_ns = now;
+		agent_order_id(svc); /* makes the held polls look again */
+	}
+	ash_list_each(it, &svc->sessions) {
+		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
+
+		if (!is_rival(&h, s, call))
+			continue;
+		connected = true;
+		if (s->sdc && ash_gate_has(ASH_GATE_OF(s), ASH_GATE_DRILLS))
+			prompt_client(s);
+	}
+	if (connected)
+		until_ns = MAX(until_ns, now + (slow ? UNPROMPTED_MS : ANSWER_MS) * SVC_MS);
+	return h.count && until_ns > now ? until_ns : 0;
+}
+
+struct ash_error holders_check(const struct svc_call *call)
+{
+	const Pb__Credential *next = call->cmd->security->credential;
+	struct mdm_service *svc = call->svc;
+	const struct holders h = find(svc->st, next);
+	const char *kind = ash_identity_kind_name(next->kind);
+	const char *name = mdm_credential_name(svc->st, next), *at = NULL;
+
+	if (h.agent && h.other_machine && agent_link(svc, h.agent)->heard_ns > call->asked_ns)
+		at = h.agent->address;
+	ash_list_each(it, &svc->sessions) {
+		const struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
+
+		if (s->heard_ns > call->asked_ns && is_rival(&h, s, call))
+			at = s->principal.source;
+	}
+	if (!at)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_DENIED,
+		"%s \"%s\" is running at %s, and this token would cut it off; use a token with another name, or stop that host first. To displace it anyway, repeat `ashlar token create` with --replace",
+		kind, name, at);
+}

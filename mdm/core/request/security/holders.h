@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * An enrolment revokes the earlier holder of its identity, and for a client also that host's SDCs.
+ * A connection does not prove that they still run, so the leader asks them.
+ */
+#ifndef ASHLAR_MDM_CORE_REQUEST_SECURITY_HOLDERS_H
+#define ASHLAR_MDM_CORE_REQUEST_SECURITY_HOLDERS_H
+
+#include "mdm/core/request/request.h"
+
+/*
+ * For both, call->cmd is the enrolment.
+ *
+ * Prompts those that it would displace to send a request. Return: until when to wait for them; 0 if
+ * there is nobody to wait for.
+ */
+uint64_t holders_ask(const struct svc_call *call);
+/* ASH_E_DENIED if one of them has sent a request from another machine since call->asked_ns. */
+struct ash_error holders_check(const struct svc_call *call);
+
+#endif

@@ -15,13 +15,21 @@ function protection(volume: v1.Volume) {
   return (volume.read_only ? "Read-only" : "Writable") + (volume.locked ? ", locked" : "");
 }
 
+/** A revert overwrites only a volume or clone, and only with a snapshot of its own. */
+export function revertAction(cluster: Cluster, snapshot: v1.Volume, label?: string) {
+  const volume = byId(cluster.volumes, snapshot.parent_id);
+  if (!volume || isSnapshot(volume) || !isSnapshot(snapshot)) return false;
+  const release = volume.publication_protocol ? "Suspend" : "Unmap";
+  const blocked = mappingsOf(cluster, volume).length ? `${release} ${volume.name} first` : undefined;
+  const revert = () => prompts.revert(cluster, volume, snapshot);
+  return action(label ?? `Revert ${volume.name} to this`, "frontend", revert, { blocked });
+}
+
 /** The snapshots and clones of one volume, on its page. */
 export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
   const policies = cluster.snapshot_policies;
   const policy = byId(policies, volume.snapshot_policy_id);
   const children = cluster.volumes.filter((each) => each.parent_id === volume.id).reverse();
-  const release = volume.publication_protocol ? "Suspend" : "Unmap";
-  const blocked = mappingsOf(cluster, volume).length ? `${release} ${volume.name} first` : undefined;
   const actions = [
     policy && action("Leave policy", "frontend", () => prompts.leavePolicy(volume, policy)),
     !volume.snapshot_policy_id &&
@@ -38,7 +46,7 @@ export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: v1.
       {children.map((child) => {
         const list = [
           isSnapshot(child) && action("Protect", "frontend", () => prompts.protect(cluster, child)),
-          action("Revert to this", "frontend", () => prompts.revert(cluster, volume, child), { blocked }),
+          revertAction(cluster, child, "Revert to this"),
         ];
         return (
           <Item

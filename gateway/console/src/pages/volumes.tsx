@@ -17,7 +17,7 @@ import { editLabels, labelText } from "./labels";
 import { map, MappingItem } from "./mappings";
 import { sealingFacts } from "./sealing";
 import { protect, removeGroup } from "./snapshot-prompts";
-import { SnapshotsOf } from "./snapshots";
+import { revertAction, SnapshotsOf } from "./snapshots";
 import { publish, Published, useTargets } from "./targets";
 import * as prompts from "./volume-prompts";
 
@@ -78,6 +78,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
       act(VOLUME, volume.id, "seal"),
     );
   const actions = [
+    revertAction(cluster, volume),
     action("Rename", "frontend", () => rename(VOLUME, volume)),
     action("Resize", "frontend", () => prompts.resize(volume)),
     action("Labels", "frontend", () => editLabels(volume)),

@@ -11,5 +11,6 @@ add_library(ashlar_alert_proto STATIC ${generated}.c)
 target_link_libraries(ashlar_alert_proto PUBLIC ashlar_proto)
 set_target_properties(ashlar_alert_proto PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
-ashlar_library(ashlar_health advice.c alerts.c codes.c hardware.c load.c objects.c servers.c states.c)
+ashlar_library(ashlar_health advice.c alerts.c codes.c hardware.c load.c objects.c risk.c servers.c
+  states.c)
 target_link_libraries(ashlar_health PUBLIC ashlar_alert_proto ashlar_base ashlar_map)

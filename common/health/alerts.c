@@ -124,6 +124,7 @@ static Pb__Alert *make_alert(const struct health *h, const struct health_group *
 		health_describe_hardware(h, g, alert);
 	else
 		describe_other(g, alert);
+	health_assess_risk(h, g, rank == 0, alert);
 	for (size_t i = 0; i < g->count; i++) {
 		if (!g->reason[i]->shown)
 			health_add_reason(alert, g->reason[i], "effect");

@@ -7,6 +7,8 @@
 #include "proto/mgmt/alert.pb-c.h"
 
 #define ASH_ALERT_SEVERITIES "critical|degraded|warning"
+/* To the data, the greatest first. */
+#define ASH_ALERT_RISKS "outage|last-replica|damage|redundancy|latent|none"
 
 /**
  * ash_alerts_new() - every reason of @status, in exactly one alert. Free it with ash_pb_free().

@@ -57,6 +57,13 @@ uint64_t health_domain_of(const struct health_reason *reason);
 void health_describe_hardware(const struct health *h, const struct health_group *g,
 			      Pb__Alert *alert);
 
+/* risk.c */
+/* Whether it is about a disk that works but may lose data. Its risk depends on the map's rows. */
+bool health_is_ailing(const Pb__ReasonDetail *detail);
+/* Sets the risk of a described alert. Rewords it if its disks hold last replicas. */
+void health_assess_risk(const struct health *h, const struct health_group *g, bool critical,
+			Pb__Alert *alert);
+
 /* servers.c */
 /* Sets @dead of the reasons that follow from a server that is down as a whole. */
 void health_find_dead_servers(const struct health *h, struct health_reason *reasons);

@@ -45,11 +45,13 @@ Pb__Reply *ash_query_full_map(ash_ask_fn *ask, void *arg, struct ash_error *ret_
 Pb__Reply *ash_query_map_for_alerts(ash_ask_fn *ask, void *arg, const Pb__QueryReply *status,
 				    struct ash_error *ret_err)
 {
-	bool outage = ash_states_need_map(status), volumes = outage;
+	bool outage = ash_states_need_map(status), volumes = outage, rows = outage;
 
-	for (size_t i = 0; i < status->n_reason_details; i++)
+	for (size_t i = 0; i < status->n_reason_details; i++) {
 		volumes |= health_name_in(status->reason_details[i]->object, "volume") != NULL;
-	return query_map(ask, arg, volumes, outage, ret_err);
+		rows |= health_is_ailing(status->reason_details[i]);
+	}
+	return query_map(ask, arg, volumes, rows, ret_err);
 }
 
 struct ash_states *ash_states_load(ash_ask_fn *ask, void *arg, const Pb__QueryReply *status,

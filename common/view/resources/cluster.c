@@ -241,6 +241,8 @@ static const struct ash_attr alert[] = {
 	 .flags = ASH_ATTR_FILTER, .stored = "key"},
 	{"severity", ASH_ATTR_CHOICE, "Critical if I/O blocks or fails", .choices = ASH_ALERT_SEVERITIES,
 	 .stored = "severity"},
+	{"risk", ASH_ATTR_CHOICE, "To the data; the choices are in falling order", .choices = ASH_ALERT_RISKS,
+	 .stored = "risk"},
 	{"title", ASH_ATTR_TEXT, "The cause, for people", .stored = "title"},
 	{"next_step", ASH_ATTR_TEXT, "What to do, unless the messages say it", .flags = ASH_ATTR_NULLABLE,
 	 .stored = "next_step"},

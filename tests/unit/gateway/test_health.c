@@ -348,6 +348,52 @@ static void reasons_survive_without_codes_and_without_a_map(void **state)
 	done(&w);
 }
 
+#define REPLICA(device, state) "{'device': " #device ", 'state': 'REPLICA_" #state "'}"
+#define ROW(pool, replicas)                                                                        \
+	"{" HARDWARE POOLS ", 'rows': [{'pool': " #pool ", 'primary': 1, 'replicas': [" replicas   \
+	"]}]}"
+
+static void an_ailing_disk_with_last_replicas_is_the_greatest_risk(void **state)
+{
+	static const char alone[] = ROW(31, REPLICA(22, IN_SYNC) "," REPLICA(21, BUILDING));
+	static const char both[] = ROW(31, REPLICA(22, IN_SYNC) "," REPLICA(23, IN_SYNC));
+	static const struct {
+		const char *code, *map, *risk;
+	} cases[] = {
+		{"DISK_FAILING", alone, "last-replica"},
+		{"DISK_BAD_SECTORS", alone, "last-replica"},
+		{"DEVICE_ERRORS", alone, "last-replica"},
+		{"DISK_WORN", alone, "latent"},
+		{"DEVICE_SLOW", alone, "none"},
+		{"DISK_FAILING", both, "last-replica"},
+		{"DISK_BAD_SECTORS", both, "latent"},
+		{"DISK_FAILING", ROW(31, REPLICA(22, IN_SYNC) "," REPLICA(24, IN_SYNC)), "latent"},
+		{"DISK_FAILING", ROW(31, REPLICA(22, BUILDING) "," REPLICA(24, IN_SYNC)), "latent"},
+		{"DISK_FAILING", ROW(33, REPLICA(22, IN_SYNC)), "latent"}, /* never had a volume */
+		{"COPIES_DIFFER", alone, "damage"},
+	};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct world w = make(cases[i].map, "{}");
+		bool last = !strcmp(cases[i].risk, "last-replica");
+		Pb__Alert **alerts;
+
+		add(&w, cases[i].code, "disk:host2/A", PB__HEALTH__HEALTH_OK, "");
+		add(&w, cases[i].code, "device:d3", PB__HEALTH__HEALTH_OK, "");
+		add(&w, "PG_DEGRADED", "pool:p/v", PB__HEALTH__HEALTH_DEGRADED, "");
+		add(&w, "POOL_FULL", "pool:fast", PB__HEALTH__HEALTH_DEGRADED, "");
+		w.status->reason_details[0]->device = 22;
+		alerts = derive(&w, NULL, 3);
+		assert_string_equal(alerts[0]->risk, "outage");
+		assert_string_equal(alerts[1]->risk, "redundancy");
+		assert_string_equal(alerts[2]->risk, cases[i].risk);
+		assert_string_equal(alerts[2]->severity, "warning");
+		assert_int_equal(!!strstr(alerts[2]->title, "1 PG has no other current"), last);
+		assert_int_equal(!!strstr(alerts[2]->next_step, "Do not pull"), last);
+		done(&w);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -355,6 +401,7 @@ int main(void)
 		cmocka_unit_test(a_fault_set_or_a_drill_is_named_as_the_cause),
 		cmocka_unit_test(a_lost_cache_is_the_cause_and_its_disks_are_not_to_be_replaced),
 		cmocka_unit_test(the_next_step_agrees_with_the_reason),
+		cmocka_unit_test(an_ailing_disk_with_last_replicas_is_the_greatest_risk),
 		cmocka_unit_test(pools_of_one_name_are_told_apart_or_not_linked),
 		cmocka_unit_test(a_blocked_volume_blocks_its_target_and_its_group),
 		cmocka_unit_test(exactly_the_volumes_with_a_chunk_in_an_unavailable_pg_are_blocked),

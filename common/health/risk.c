@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: MIT
+/* What an alert means for the data. Its severity only says what it means for I/O. */
+#include <stdio.h>
+
+#include "common/base/clean.h"
+#include "common/health/health_int.h"
+#include "common/map/replication/replication.h"
+
+#define AILING "DISK_FAILING|DISK_BAD_SECTORS|DEVICE_ERRORS"
+#define DAMAGE "BLOCKS_LOST|SHARDS_LOST|COPIES_DIFFER|COPIES_DIFFERED"
+#define REDUNDANCY "PG_DEGRADED|PG_MAINTENANCE|SHARDS_DEGRADED"
+#define LATENT                                                                                     \
+	AILING "|DISK_WORN|CACHE_ERRORS|CACHE_FILE_DELETED|DEVICE_FILE_DELETED|BACKUP_DAMAGED|"    \
+	       "BACKUP_MISSING|VOLUME_BACKUP_OVERDUE|VOLUME_BACKUP_INCOMPLETE|"                    \
+	       "REPLICATION_RPO_VIOLATED|REPLICATION_DIFFERS|REPLICATION_POINTS_DAMAGED"
+
+bool health_is_ailing(const Pb__ReasonDetail *detail)
+{
+	return health_is(&(struct health_reason){.detail = detail}, AILING);
+}
+
+static bool has(const struct health_group *g, const char *codes)
+{
+	for (size_t i = 0; i < g->count; i++)
+		if (health_is(g->reason[i], codes))
+			return true;
+	return false;
+}
+
+static bool names_device(const struct health_group *g, uint64_t device)
+{
+	for (size_t i = 0; i < g->count; i++)
+		if ((g->reason[i]->detail->device ?: g->reason[i]->id) == device)
+			return true;
+	return false;
+}
+
+/* Disks with a few errors are unlikely to lose the same block, but failing ones can all die. */
+static bool depends_on(const struct health_group *g, const Pb__Row *row)
+{
+	unsigned current = 0;
+
+	for (size_t i = 0; i < row->n_replicas; i++) {
+		if (row->replicas[i]->state != PB__REPLICA_STATE__REPLICA_IN_SYNC)
+			continue;
+		if (!names_device(g, row->replicas[i]->device))
+			return false;
+		current++;
+	}
+	return current == 1 || (current && has(g, "DISK_FAILING"));
+}
+
+static size_t pgs_at_stake(const struct health *h, const struct health_group *g)
+{
+	size_t pgs = 0;
+
+	for (size_t i = 0; h->map && has(g, AILING) && i < h->map->n_rows; i++) {
+		const Pb__Row *row = h->map->rows[i];
+		const Pb__Pool *pool =
+			depends_on(g, row) ? ASH_PB_FIND(h->map, pools, id, row->pool) : NULL;
+
+		pgs += pool && pool->had_volume;
+	}
+	return pgs;
+}
+
+static void describe_last_replicas(size_t pgs, Pb__Alert *alert)
+{
+	char text[HEALTH_TEXT_BYTES];
+
+	snprintf(text, sizeof(text), "%s, and %zu PG%s no other current replica", alert->title, pgs,
+		 pgs == 1 ? " has" : "s have");
+	free(alert->title);
+	alert->title = ash_xstrdup(text);
+	if (alert->next_step != protobuf_c_empty_string)
+		free(alert->next_step);
+	alert->next_step = ash_xstrdup(
+		"Do not pull the disk or stop its server. Bring back what is down, or "
+		"let the rebuild copy those PGs: shorten the pool's rebuild grace period "
+		"if it waits for that. Then replace the device.");
+}
+
+void health_assess_risk(const struct health *h, const struct health_group *g, bool critical,
+			Pb__Alert *alert)
+{
+	size_t pgs = pgs_at_stake(h, g);
+	bool damage = has(g, DAMAGE);
+
+	for (size_t i = 0; i < g->count; i++)
+		damage |= g->reason[i]->detail->advisory != 0;
+	if (pgs)
+		describe_last_replicas(pgs, alert);
+	alert->risk = ash_xstrdup(critical	       ? "outage"
+				  : pgs		       ? "last-replica"
+				  : damage	       ? "damage"
+				  : has(g, REDUNDANCY) ? "redundancy"
+				  : has(g, LATENT)     ? "latent"
+						       : "none");
+}

@@ -70,6 +70,23 @@ def name_codes(tokens: list[Token]) -> None:
                     code_texts[code.content] = " ".join(map(text_of, cells[1:]))
 
 
+def label_cells(tokens: list[Token]) -> None:
+    """Lets the style sheet stack each row's cells on a phone, under their column's heading."""
+    headings: list[str] = []
+    column = 0
+    for token, content in zip(tokens, tokens[1:]):
+        if token.type == "table_open":
+            token.attrs = {"class": "stacked", "tabindex": "0"}
+            headings = []
+        elif token.type == "th_open":
+            headings.append(text_of(content))
+        elif token.type == "td_open":
+            token.attrs["data-label"] = headings[column]
+            column += 1
+        elif token.type == "tr_open":
+            column = 0
+
+
 def relink(token: Token, attribute: str, page: Any) -> None:
     url = urlsplit(str(token.attrs[attribute]))
     if url.scheme or not url.path:
@@ -143,6 +160,7 @@ def on_page_content(_html: str, page: Any, **_: Any) -> str:
     page.toc = name_headings(tokens)
     if page.url == CODES:
         name_codes(tokens)
+        label_cells(tokens)
     for token in tokens:
         if "style" in token.attrs:  # a column's alignment; the gateway forbids inline styles
             token.attrs = {"class": token.attrs["style"].removeprefix("text-align:")}

@@ -165,6 +165,11 @@ def test_from_an_alert_to_its_remedy_and_the_search_without_an_mdm(make_cluster,
         driver.get(remedy)
         assert "systemctl status" in driver.execute_script(
             "return document.querySelector(':target').closest('tr').innerText")
+        page.resize(390)
+        assert driver.execute_script("""return [...document.querySelectorAll('td')]
+            .filter((cell) => cell.getBoundingClientRect().right > innerWidth).length""") == 0
+        page.screenshot(BUILD / "screenshots/manual-codes-390-light.png", 390)
+        page.resize(1280)
 
         page.fill(q="replace disk" + ENTER)
         page.shows("Results for", 60)

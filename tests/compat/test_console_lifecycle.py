@@ -67,7 +67,7 @@ def replace_disk(page: Page) -> list[str]:
     page.go("Devices")
     page.shows("SPARE", 60)
     problems += page.inspect("life-disks", VIEWS)
-    page.press("Replace: sda of host2")
+    page.press("Replace: host2-d1")
     page.fill(disk="sdb: SPARE")
     assert not page.all("//dialog//input[@name='path']")
     problems += page.inspect("life-replace", VIEWS)

@@ -143,6 +143,11 @@ class Page:
             else:
                 field.send_keys("\ue009a\ue000\ue003", value)  # selects all, and deletes it
 
+    def select(self, *names):
+        """Toggles the checkboxes of a list's rows."""
+        for name in names:
+            self.find(f"//main//input[@aria-label='Select {name}']").send_keys(" ")
+
     def confirm(self, label=None):
         self.find(f"//dialog//button[.='{label}']" if label else "//dialog//button[@type='submit']").send_keys(ENTER)
         self.wait("the dialog to close", lambda: not self.all("//dialog"))

@@ -13,6 +13,17 @@ import type * as v1 from "./v1";
 import { Badge, Card, Link, Links, Message } from "./widgets";
 
 const LINES_SHOWN = 8;
+const RANKS: Record<v1.Alert["risk"], number> = {
+  outage: 0,
+  "last-replica": 1,
+  damage: 2,
+  redundancy: 3,
+  latent: 4,
+  none: 5,
+};
+const RISK_BADGES: Partial<Record<v1.Alert["risk"], string>> = { "last-replica": "data at risk", damage: "check data" };
+
+const holdsLastReplicas = ({ risk }: v1.Alert) => risk === "last-replica";
 
 /** Mapped volumes first, since their clients are affected. */
 function volumesWhere(cluster: Cluster, wanted: (volume: v1.Volume) => boolean) {
@@ -45,7 +56,7 @@ function LateReplication({ cluster, link }: { cluster: Cluster; link: boolean })
   ) : null;
 }
 
-/** On every page. An acknowledgement, or a drill as the cause, hides it unless data or the quorum is lost. */
+/** On every page. An acknowledgement, or a drill as the cause, hides it unless data or the quorum is at stake. */
 export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Error; link: boolean }) {
   const worst = cluster.alerts.find((each) => each.severity === "critical" || !(each.acknowledged_by || each.drill_id));
   const blocked = volumesWhere(cluster, (volume) => volumeState(volume) === "blocked");
@@ -60,6 +71,13 @@ export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Err
       <Strip tone="bad" title="No MDM quorum." link={link}>
         Changes and failover are suspended. This is the last known state
         {cluster.outage.age_seconds !== null && `, from ${duration(cluster.outage.age_seconds)} ago`}.
+      </Strip>
+    );
+  const atRisk = cluster.alerts.find(holdsLastReplicas);
+  if (atRisk && worst?.severity !== "critical" && !cluster.pools.some((pool) => pool.write_blocked_pgs))
+    return (
+      <Strip tone="bad" title="Data is at risk." link={link}>
+        {atRisk.title}. {worst && worst.severity !== "warning" && `${worst.title}.`}
       </Strip>
     );
   if (!worst || worst.severity === "warning") return <LateReplication cluster={cluster} link={link} />;
@@ -174,7 +192,9 @@ function Details({ cluster, alert }: { cluster: Cluster; alert: v1.Alert }) {
 }
 
 function AlertItem({ cluster, alert }: { cluster: Cluster; alert: v1.Alert }) {
-  const folded = !!alert.acknowledged_by;
+  const seen = !!alert.acknowledged_by;
+  // The disk may have been acknowledged while other replicas existed.
+  const urgent = holdsLastReplicas(alert);
   const actions = [
     ...recoveryActions(cacheFailure(cluster, alert.failed_cache_id)),
     ...alert.pool_ids
@@ -187,18 +207,18 @@ function AlertItem({ cluster, alert }: { cluster: Cluster; alert: v1.Alert }) {
       .map((device) =>
         action(`Replace ${device.name}`, "backend", () => replaceDevice(cluster, device), { primary: true }),
       ),
-    action(folded ? "Show again" : "Acknowledge", "acknowledge", () => acknowledge(alert, folded)),
+    !urgent && action(seen ? "Show again" : "Acknowledge", "acknowledge", () => acknowledge(alert, seen)),
   ];
   return (
     <div class="item">
       <div class="row">
         <h3>
-          <Badge state={alert.severity} /> {alert.title}
+          <Badge state={(alert.severity === "warning" && RISK_BADGES[alert.risk]) || alert.severity} /> {alert.title}
         </h3>
         <Actions list={actions} />
       </div>
-      {folded && <p class="muted">Acknowledged by {alert.acknowledged_by}.</p>}
-      {!folded && <Details cluster={cluster} alert={alert} />}
+      {seen && !urgent && <p class="muted">Acknowledged by {alert.acknowledged_by}.</p>}
+      {(urgent || !seen) && <Details cluster={cluster} alert={alert} />}
     </div>
   );
 }
@@ -220,7 +240,8 @@ export const QuorumAdvice = () => (
 export function Alerts({ cluster }: { cluster: Cluster }) {
   // During an outage, standing warnings would push its figures off a small screen.
   const urgent = !!cluster.outage || cluster.alerts.some(({ severity }) => severity !== "warning");
-  const folded = cluster.alerts.filter(({ severity }) => urgent && severity === "warning");
+  const ranked = [...cluster.alerts].sort((a, b) => RANKS[a.risk] - RANKS[b.risk]);
+  const folded = ranked.filter(({ severity, risk }) => urgent && severity === "warning" && risk === "none");
   const item = (alert: v1.Alert) => <AlertItem key={alert.key} cluster={cluster} alert={alert} />;
   return (
     <>
@@ -231,7 +252,7 @@ export function Alerts({ cluster }: { cluster: Cluster }) {
       )}
       {cluster.alerts.length > 0 && (
         <Card title={cluster.outage ? "Last known alerts" : "Alerts"}>
-          {cluster.alerts.filter((alert) => !folded.includes(alert)).map(item)}
+          {ranked.filter((alert) => !folded.includes(alert)).map(item)}
           {folded.length > 0 && (
             <details class="warnings">
               <summary>{plural(folded.length, "warning")}</summary>

@@ -48,6 +48,8 @@ interface Props {
 
 const colorOf = (severe?: boolean) => (severe ? "#e04848" : "#8b6fe0");
 
+const isFlat = ({ data }: uPlot) => data.slice(1).every((values) => !Array.from<unknown>(values).some(Boolean));
+
 function lonePoints({ data }: uPlot, series: number) {
   const values = Array.from<number | null | undefined>(data[series] ?? []);
   const isGap = (index: number) => index < 0 || index >= values.length || values[index] === null;
@@ -123,7 +125,8 @@ function options(props: () => Props, onCursor: (cursor?: Cursor) => void): uPlot
         ...AXIS,
         size: binary ? 74 : 54,
         grid: { stroke: "#7b869830", width: 1 },
-        values: (_plot, ticks) => ticks.map(format),
+        // Without a value above zero, the scale is arbitrary.
+        values: (plot, ticks) => ticks.map((tick) => (tick && isFlat(plot) ? "" : format(tick))),
         ...(binary && { incrs: POWERS_OF_TWO }),
       },
     ],

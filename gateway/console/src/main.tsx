@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { render } from "preact";
+import { render, type ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Banner, QuorumAdvice } from "./alerts";
 import { post, usePoll } from "./api";
@@ -41,28 +41,18 @@ import { WhatIf } from "./pages/what-if";
 import "./style.css";
 import { Alert, Badge } from "./widgets";
 
-const PAGES = Object.entries({
-  Dashboard: (props: PageProps) =>
-    isTenant(props.cluster) ? <TenantDashboard {...props} /> : <Dashboard {...props} />,
-  Servers,
-  Topology,
-  Devices,
-  Pools,
-  Volumes,
-  Snapshots,
-  Backups,
-  Classes,
-  Clients,
-  Targets,
-  Tenants,
-  Replication,
-  "What if": WhatIf,
-  Drills,
-  Operations,
-  Events,
-  Access,
-  Audit,
-});
+const Home = (props: PageProps) =>
+  isTenant(props.cluster) ? <TenantDashboard {...props} /> : <Dashboard {...props} />;
+
+/** The menu. A page's route follows from its name alone. */
+const GROUPS: Record<string, Record<string, ComponentType<PageProps>>> = {
+  "": { Dashboard: Home },
+  Storage: { Volumes, Snapshots, Backups, Replication, Pools, Classes },
+  Attaching: { Clients, Targets },
+  Hardware: { Servers, Devices, Topology, "What if": WhatIf, Drills },
+  Administration: { Operations, Events, Tenants, Access, Audit },
+};
+const PAGES = Object.values(GROUPS).flatMap((group) => Object.entries(group));
 const HEALTH = { ok: "healthy", degraded: "degraded", failed: "failed" };
 const SCHEMA_RETRY_MS = 10_000;
 const MANY_VOLUMES = 1000;
@@ -127,6 +117,19 @@ function useRoute() {
     .split("/");
 }
 
+function MenuGroup({ label, names, current }: { label: string; names: string[]; current: string }) {
+  return names.length ? (
+    <div role={label ? "group" : undefined} aria-label={label || undefined}>
+      {label && <small aria-hidden>{label}</small>}
+      {names.map((name) => (
+        <a key={name} href={`#${routeOf(name)}`} aria-current={name === current ? "page" : undefined}>
+          {name}
+        </a>
+      ))}
+    </div>
+  ) : null;
+}
+
 function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
   const [route, ...path] = useRoute();
   const [menu, setMenu] = useState(false);
@@ -151,10 +154,13 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
           Menu
         </button>
         <nav onClick={() => setMenu(false)}>
-          {pages.map(([name]) => (
-            <a key={name} href={`#${routeOf(name)}`} aria-current={name === title ? "page" : undefined}>
-              {name}
-            </a>
+          {Object.entries(GROUPS).map(([label, group]) => (
+            <MenuGroup
+              key={label}
+              label={label}
+              names={pages.map(([name]) => name).filter((name) => name in group)}
+              current={title}
+            />
           ))}
         </nav>
         <div class="account">

@@ -164,6 +164,17 @@ export const volumeState = (volume: v1.Volume) => volume.state.replace("-", " ")
 export const poolLabel = (cluster: Cluster, pool: v1.Pool) =>
   cluster.protection_domains.length > 1 ? `${nameOf(cluster, pool.protection_domain_id)} / ${pool.name}` : pool.name;
 
+/** What an MDM answers the gateway while none leads. */
+export const probeOf = (cluster: Cluster, mdm: Id | null) => cluster.outage?.mdms.find(({ mdm_id }) => mdm_id === mdm);
+
+/** Without a leader, a silent MDM is all that is known of a server's failure. */
+export function serverState(cluster: Cluster, server: v1.Server) {
+  const silent = server.daemons.some(
+    ({ kind, object_id }) => kind === "mdm" && probeOf(cluster, object_id)?.state === "down",
+  );
+  return silent && server.state !== "down" ? "MDM down" : server.state;
+}
+
 export const inMaintenance = ({ maintenance }: v1.Sds) => maintenance === "instant" || maintenance === "protected";
 
 export function sdsState(cluster: Cluster, sds: v1.Sds) {

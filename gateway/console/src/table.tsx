@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { count, micros, rate } from "./format";
-import { Actions, type ActionList } from "./forms";
-import { hasRates, nameOf, seesTenants, type Cluster, type Id } from "./model";
+import { Actions, type Action, type ActionList } from "./forms";
+import { ClusterContext, hasRates, may, nameOf, seesTenants, type Cluster, type Id } from "./model";
 import type * as v1 from "./v1";
-import { Badge, Link, type Page } from "./widgets";
+import { Badge, Link, Message, type Page } from "./widgets";
 
 const PAGE_ROWS = 50;
 const collator = new Intl.Collator("en", { numeric: true });
@@ -166,16 +166,54 @@ interface Props<T> {
   ordered?: boolean;
   title?: string;
   actions?: ActionList;
+  /** What a list without rows is for. */
+  empty?: string;
+  /** Gives each row a checkbox, or `only` some. Only chosen rows that match the search are acted on. */
+  bulk?: { nameOf: (row: T) => string; actions: (rows: T[]) => ActionList; only?: (row: T) => boolean };
+}
+
+/** Puts the checkbox into the first column, which is a row's heading on a phone. */
+function withCheckboxes<T>([first, ...rest]: Column<T>[], box: (row: T) => ComponentChildren): Column<T>[] {
+  const render = (row: T) => (
+    <span class="choose">
+      {box(row)}
+      {(first!.render ?? first!.value)(row)}
+    </span>
+  );
+  return [{ ...first!, render }, ...rest];
 }
 
 /** Searchable and sortable. Renders one page at a time, however many rows there are. */
-export function Table<T>({ noun, rows, columns, rowKey, descending, ordered, title, actions }: Props<T>) {
+export function Table<T>({ noun, rows, columns, rowKey, descending, ordered, title, actions, empty, bulk }: Props<T>) {
+  const cluster = useContext(ClusterContext);
+  const [keys, setKeys] = useState(new Set<string | number>());
   const [search, setSearch] = useState("");
   const [order, setOrder] = useState<Order>({ column: ordered ? -1 : 0, sign: descending ? -1 : 1 });
   const [wantedPage, setPage] = useState(0);
   const found = arrange(rows ?? [], columns, search, order);
   const pages = Math.ceil(found.length / PAGE_ROWS) || 1;
   const page = Math.min(wantedPage, pages - 1);
+  const shown = found.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS);
+  const isChosen = (row: T) => keys.has(rowKey(row));
+  const fits = (row: T) => bulk?.only?.(row) ?? true;
+  const chosen = found.filter((row) => isChosen(row) && fits(row));
+  const choose = (some: T[], wanted: boolean) =>
+    setKeys(new Set([...chosen.filter((row) => !some.includes(row)), ...(wanted ? some : [])].map(rowKey)));
+  const checkbox = (label: string, some: T[]) => (
+    <input
+      type="checkbox"
+      aria-label={label}
+      disabled={!some.length}
+      checked={some.length > 0 && some.every(isChosen)}
+      onChange={(event) => choose(some, event.currentTarget.checked)}
+    />
+  );
+  const offered = bulk?.actions(chosen).filter((each): each is Action => !!each && may(cluster, each.right)) ?? [];
+  const choosable = !!bulk && offered.length > 0 && shown.some(fits);
+  const cells = choosable
+    ? withCheckboxes(columns, (row) => checkbox(`Select ${bulk.nameOf(row)}`, [row].filter(fits)))
+    : columns;
+  const none = rows?.length === 0;
   const direction = order.sign > 0 ? "ascending" : "descending";
   const sortBy = (column: number) => {
     const initial = columns[column]?.class === "number" ? -1 : 1;
@@ -186,8 +224,14 @@ export function Table<T>({ noun, rows, columns, rowKey, descending, ordered, tit
     <section class="card" aria-label={title ?? noun}>
       {title && <h2>{title}</h2>}
       <header class="row">
+        {none && (
+          <p class="muted empty">
+            No {noun}. {empty && <Message text={empty} />}
+          </p>
+        )}
         <input
           type="search"
+          hidden={none && !search}
           aria-label={`Search ${noun}`}
           placeholder={`Search ${noun}`}
           onInput={(event) => {
@@ -197,6 +241,15 @@ export function Table<T>({ noun, rows, columns, rowKey, descending, ordered, tit
         />
         {actions && <Actions list={actions} />}
       </header>
+      {choosable && (
+        <div class="row bulk">
+          <label class="choose muted">
+            {checkbox(`Select the ${noun} on this page`, shown.filter(fits))}
+            {chosen.length ? `${count(chosen.length)} selected` : "Select all"}
+          </label>
+          {chosen.length > 0 && <Actions list={offered} />}
+        </div>
+      )}
       <div class="scroll" hidden={!found.length}>
         <table>
           <thead>
@@ -213,15 +266,15 @@ export function Table<T>({ noun, rows, columns, rowKey, descending, ordered, tit
             </tr>
           </thead>
           <tbody>
-            {found.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS).map((row) => (
+            {shown.map((row) => (
               <tr key={rowKey(row)}>
-                <Cells row={row} columns={columns} />
+                <Cells row={row} columns={cells} />
               </tr>
             ))}
           </tbody>
         </table>
       </div>
-      <footer class="row muted">
+      <footer class="row muted" hidden={none}>
         {rows ? `${count(found.length)} of ${count(rows.length)} ${noun}` : "Loading…"}
         {pages > 1 && (
           <span class="actions">

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useContext, useState } from "preact/hooks";
 import { bytes, capitalize, count, duration, rate } from "./format";
-import { ClusterContext, displayNames, mayVisit, nameOf, type Id } from "./model";
+import { ClusterContext, displayNames, mayVisit, nameOf, type Cluster, type Id } from "./model";
 import type * as v1 from "./v1";
 
 export function Card(props: { title: string; badge?: string; aside?: ComponentChildren; children: ComponentChildren }) {
@@ -25,14 +25,19 @@ const TONES = Object.entries({
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving opening fencing drained candidate aborting
     aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy held stopped
-    disconnected manual worn bad-sectors incomplete`,
+    disconnected manual worn bad-sectors incomplete check-data`,
   bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
-    full pool-full damaged spare-too-small data-unavailable refused failing`,
+    full pool-full damaged spare-too-small data-unavailable refused failing data-at-risk mdm-down`,
   info: "drill in-progress current new not-added",
 }).map(([tone, states]) => ({ tone, states: states.split(/\s+/) }));
 
+/** Without a leader nobody knows whether these still hold. */
+const PERISHABLE = "healthy up connected leader active available replicating served running".split(" ");
+
 export function Badge({ state }: { state: string }) {
-  const tone = TONES.find(({ states }) => states.includes(state.replaceAll(" ", "-")))?.tone ?? "";
+  const cluster = useContext(ClusterContext) as Cluster | undefined;
+  if (cluster?.outage && PERISHABLE.includes(state)) return <span class="badge">Was {state}</span>;
+  const tone = TONES.find(({ states }) => states.includes(state.toLowerCase().replaceAll(" ", "-")))?.tone ?? "";
   return <span class={`badge ${tone}`}>{capitalize(state)}</span>;
 }
 

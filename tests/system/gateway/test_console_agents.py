@@ -2,6 +2,7 @@
 """The console in Chromium: agents and their disks. The test takes the agents' part in the protocol."""
 import pathlib
 import uuid
+from collections.abc import Iterator
 
 import pytest
 
@@ -9,6 +10,7 @@ from lib.access import SECURE, Connection
 from lib.agents import CLAIM, Server, StandIn
 from lib.browser import ENTER, Page, chromium
 from lib.client_agents import Client
+from lib.cluster import DevCluster
 from lib.gateway import Api
 from lib.machines import THREE_SERVERS, new_disk, wait_known
 from lib.native_api import Native
@@ -18,6 +20,9 @@ from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
 VIEWS = ((390, "dark"), (1280, "light"))
+PLACES = (("Servers",), ("Servers", "host1"), ("Topology",), ("Devices",), ("Devices", "sds1-d1"), ("Dashboard",))
+FAILING = {"health": 2, "detail": "reliability is degraded"}
+Site = tuple[DevCluster, list[StandIn]]
 
 
 def test_servers_are_accepted_and_a_disk_is_added(make_cluster: MakeCluster, tmp_path: pathlib.Path) -> None:
@@ -62,9 +67,11 @@ def test_servers_are_accepted_and_a_disk_is_added(make_cluster: MakeCluster, tmp
         assert [entry for entry in driver.get_log("browser") if entry["source"] in ("javascript", "security")] == []
 
 
-def test_each_server_is_shown_once_with_its_failing_disk(make_cluster: MakeCluster) -> None:
+@pytest.fixture(name="site")
+def fixture_site(make_cluster: MakeCluster) -> Iterator[Site]:
+    """Each server has a device, a free disk and one with foreign data."""
     c = make_cluster("--secure", *THREE_SERVERS, "--gateway")
-    volume = c.ashlar("volume", "create", "v", "--size", "8MiB")["id"]
+    c.ashlar("volume", "create", "v", "--size", "8MiB")
     wait_known(c)
     agents = [StandIn(c, f"host{number}", print) for number in (1, 2, 3)]
     for agent, device in zip(agents, c.ashlar("device", "list")["devices"]):
@@ -76,25 +83,42 @@ def test_each_server_is_shown_once_with_its_failing_disk(make_cluster: MakeClust
                                 "path": new_disk(c, agent.name + letter), "smart": {"health": 1}, **disk}
                                for letter, disk in zip("abc", disks)]}
     c.ashlar("disk", "list")
-    places = (("Servers",), ("Servers", "host1"), ("Topology",), ("Devices",), ("Devices", "sds1-d1"), ("Dashboard",))
+    yield c, agents
+    for agent in agents:
+        agent.stop.set()
+
+
+def test_each_server_is_shown_once_with_its_failing_disk(site: Site) -> None:
+    c, agents = site
+    volume = c.ashlar("volume", "show", "v")["id"]
     with chromium() as driver:
         page, api, problems = Page(driver), Native(c), []
         page.sign_in(Api(c))
         for state in ("healthy", "failing"):
-            for place in places:
+            for place in PLACES:
                 page.go(*place)
                 if state == "failing":
                     page.wait("the mark", lambda: "failing" in page.text().lower(), 20)
-                    page.find("//main//button[starts-with(., 'Replace')][contains(@class, 'primary')]")
+                    replace = "//main//button[starts-with(., 'Replace')][contains(@class, 'primary')]"
+                    page.find(replace)
+                    assert len(page.all(replace)) == 1
                 problems += page.inspect("-".join((state, *place)).lower(), VIEWS)
-            agents[0].inventory["disks"][0]["smart"] = {"health": 2, "detail": "reliability is degraded"}
+            agents[0].inventory["disks"][0]["smart"] = FAILING
             c.ashlar("disk", "list")
+
+        for place in (("Devices",), ("Servers", "host1")):
+            page.go(*place)
+            page.shows("S5GXHOST1B")
+            assert page.text().count("S5GXHOST1A") == 1
+            page.find("//tr[td='sds1-d1'][contains(., 'S5GXHOST1A')]")
+        page.go("Devices", "sds1-d1")
+        page.find("//*[@aria-label='Disk sda of host1']//button[.='Exclude']")
 
         page.go("Servers")
         assert len(page.all("//main//a[.='host1']")) == 1
         agents[0].locate = lambda path: b"sdc" if path.endswith("/link") else b""
         for name in ("host1c", "link"):
-            page.press("Replace: sds1-d1")
+            page.press("Replace device: sds1-d1")
             page.fill(disk="Another", path=f"{c.dir}/{name}" + ENTER)
             page.shows("has unrecognized data at byte 0. To format it anyway")
             page.cancel()
@@ -115,12 +139,68 @@ def test_each_server_is_shown_once_with_its_failing_disk(make_cluster: MakeClust
         page.go("Volumes", "v")
         page.shows("Recent I/O")
         problems += page.inspect("volume-io", VIEWS)
+    assert problems == []
+
+
+def test_a_failing_disk_leads_the_alerts_and_nothing_is_up_without_a_quorum(site: Site) -> None:
+    c, agents = site
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")
+    c.ashlar("protection-domain", "create", "pd2")
+    c.ashlar("pool", "create", "idle", "--protection-domain", "pd2")
+    agents[0].inventory["disks"][0]["smart"] = FAILING
+    c.ashlar("disk", "list")
+
+    def risks() -> dict[str, str]:
+        return {alert["key"]: alert["risk"] for alert in c.status()["alerts"]}
+
+    def inspect_places(state: str) -> list[str]:
+        found = []
+        for place in PLACES:
+            page.go(*place)
+            page.lacks("Loading…")
+            found += page.inspect("-".join((state, *place)).lower(), VIEWS)
+            assert state != "no-quorum" or not page.all("//main//*[contains(@class, 'badge good')]"), place
+        return found
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.shows("A disk predicts its failure", 20)
+        assert risks()["DISK_FAILING"] == "latent"
+        page.press("Acknowledge", scope="//div[@class='item'][contains(., 'predicts its failure')]")
+        page.confirm()
+        page.shows("Acknowledged by")
+
+        agents[2].stop.set()
         c.control("kill", "host3")
-        page.go("Dashboard")
         page.shows("Server host3 is down", 30)
-        assert problems + page.inspect("dead-server", VIEWS) == []
-    for agent in agents:
-        agent.stop.set()
+        page.shows("Data is at risk", 30)
+        page.shows("Do not pull the disk")
+        first, second = (each.text for each in page.all("//*[@aria-label='Alerts']/div/div/h3")[:2])
+        assert "PGs have no other current replica" in first and "Server host3 is down" in second
+        assert "A pool is not ready" not in page.text()
+        assert risks()["DISK_FAILING"] == "last-replica" and c.status()["health"] == "degraded"
+        problems = inspect_places("dead-server")
+
+        c.control("kill", "host2")
+        page.shows("No MDM quorum", 30)
+        page.go("Servers")
+        page.find("//tr[td='host2']/td[@data-label='State']/span[.='MDM down']")
+        page.find("//tr[td='host1']/td[@data-label='State']/span[.='Was up']")
+        assert problems + inspect_places("no-quorum") == []
+
+
+def test_free_disks_are_added_together(site: Site) -> None:
+    c, _ = site
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.go("Devices")
+        page.select("the disks on this page", "sdb of host3")
+        page.shows("2 selected")
+        page.do("Add selected")
+    wanted = {f"{c.dir}/host1b", f"{c.dir}/host2b"}
+    wait_until("the devices", 20, lambda: wanted <= {row["path"] for row in c.ashlar("device", "list")["devices"]})
+    assert len(c.ashlar("device", "list")["devices"]) == 5
 
 
 def test_a_host_joins_and_a_volume_shows_how_to_attach_it(make_cluster: MakeCluster) -> None:

@@ -41,7 +41,7 @@ def test_a_server_is_held_and_another_replaced(make_cluster: MakeCluster) -> Non
         start_like(c, "host3", "host4")
         page.shows("host4", 20)
         problems += page.inspect("machines", VIEWS)
-        page.press("Replace: host3")
+        page.press("Replace server: host3")
         disk = {f"new{c.ashlar('device', 'show', 'sds3-d1')['id']}": f"{c.dir}/sds-host4/new.img"}
         page.fill(server="host4", confirmation="host3", **disk)
         problems += page.inspect("machines-replace", VIEWS)

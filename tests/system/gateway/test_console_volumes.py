@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: MIT
-"""The console in Chromium: which reverts it offers."""
+"""The console in Chromium: reverts, actions on several volumes, the menu and empty lists."""
 import pytest
 
-from lib.browser import Page, chromium
+from lib.browser import ENTER, Page, chromium
 from lib.gateway import SMALL, Api
+from lib.native_api import Native
 from lib.replication import write
 from lib.snapshots import MIB, contents
 
@@ -44,3 +45,77 @@ def test_only_a_volume_is_reverted_and_only_to_its_own_snapshot(make_cluster, pa
     assert page.inspect("snapshot", VIEWS) == []
     page.do("Revert db to this", confirmation="db")
     assert [contents(c, name)[:4] for name in ("db", "nightly", "trial")] == [b"good", b"good", b"oops"]
+
+
+def test_selected_volumes_are_snapshotted_deleted_restored_and_purged(make_cluster, page):
+    c = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
+    for name in ("db", "web1", "web2", "web3"):
+        c.ashlar("volume", "create", name, "--size", "4MiB")
+    c.ashlar("volume", "map", "db", "sdc1")
+    api = Native(c)
+
+    def names(collection="/volumes"):
+        return sorted(each["name"] for each in api.all(collection))
+    page.sign_in(Api(c))
+    page.go("Volumes")
+    page.select("web1", "web2")
+    page.do("Snapshot selected")
+    assert len(names()) == 6
+    page.go("Snapshots")
+    page.shows("2 of 2 snapshots")
+    page.select("the snapshots on this page")
+    page.do("Delete selected", confirmation="delete 2")
+    page.go("Volumes")
+    page.shows("2 of 2 deleted volumes")
+    page.select("the deleted volumes on this page")
+    page.do("Purge selected", confirmation="purge 2")
+    assert (names(), names("/deleted-volumes")) == (["db", "web1", "web2", "web3"], [])
+
+    page.select("the volumes on this page")
+    assert page.find("//button[.='Delete selected']").get_attribute("title") == "Unmap db first"
+    assert page.inspect("selected-volumes", VIEWS) == []
+    page.find("//input[@aria-label='Search volumes']").send_keys("web")
+    page.shows("3 selected")
+    page.press("Delete selected")
+    page.shows("This deletes web1, web2 and web3")
+    assert page.inspect("delete-selected", VIEWS) == []
+    page.fill(confirmation="delete 4" + ENTER)
+    page.shows("does not match")
+    c.ashlar("volume", "map", "web2", "sdc1")
+    page.fill(confirmation="delete 3" + ENTER)
+    page.shows("Stopped at web2, after 1 of 3")
+    assert names() == ["db", "web2", "web3"]
+    c.ashlar("volume", "unmap", "web2", "sdc1")
+    page.confirm()
+    assert names() == ["db"]
+    page.select("deleted web1", "deleted web3")
+    page.do("Restore selected")
+    assert (names(), names("/deleted-volumes")) == (["db", "web1", "web3"], ["web2"])
+
+
+def test_the_menu_fits_released_routes_work_and_texts_are_for_people(make_cluster, page):
+    c = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
+    c.ashlar("volume", "create", "db", "--size", "4MiB")
+    c.ashlar("snapshot", "create", "nightly", "--volume", "db")
+    page.sign_in(Api(c))
+    assert [group.get_attribute("aria-label") for group in page.all("//nav/*[@role='group']")] == [
+        "Storage", "Attaching", "Hardware", "Administration"]
+    assert page.driver.execute_script("const a = document.querySelector('aside');"
+                                      "return a.scrollHeight <= a.clientHeight")
+    for route in ("servers", "topology", "devices", "pools", "volumes", "snapshots", "backups", "classes", "clients",
+                  "targets", "tenants", "replication", "what-if", "drills", "operations", "events", "access", "audit",
+                  "dashboard", "disks"):
+        page.driver.execute_script("location.hash = arguments[0]", route)
+        page.find(f"//h1[.='{route.replace('disks', 'devices').replace('-', ' ').capitalize()}']")
+    problems = []
+    for title, text in (("Classes", "No classes. A class gives"), ("Tenants", "No tenants. A tenant has"),
+                        ("Audit", "volume: db, name: nightly")):
+        page.go(title)
+        page.shows(text)
+        assert not [raw for raw in ("0 of 0", "defs.", "volume: db, volume: db") if raw in page.text()]
+        problems += page.inspect(title.lower(), VIEWS)
+    page.shows("size: 4 MiB")
+    page.resize(390)
+    page.press("Menu")
+    assert problems + page.inspect("menu", VIEWS[:1]) == []

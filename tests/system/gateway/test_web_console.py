@@ -701,7 +701,7 @@ def test_rotation_failover_wrong_clocks_and_a_full_pool(make_cluster, page):
 def inspect_pages(page, state):
     """Every page, and the first object of each."""
     problems = []
-    for title in [link.text for link in page.all("//nav/a")]:
+    for title in [link.text for link in page.all("//nav//a")]:
         page.go(title)
         page.lacks("Loading…")
         problems += page.inspect(f"{state}-{title.lower()}")

@@ -2,15 +2,15 @@
 // Servers with an agent, and their disks. A cluster without agents shows neither.
 import { getAll, post } from "../api";
 import * as field from "../fields";
-import { bytes } from "../format";
+import { bytes, listed, plural } from "../format";
 import { action, prompt } from "../forms";
-import { byId, hasFeature, isTenant, may, type Cluster } from "../model";
+import { hasFeature, isTenant, may, type Cluster } from "../model";
 import { useLeader } from "../query";
 import { controls, figure, numeric, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Badge, Copyable, Link, Message } from "../widgets";
+import { forEach } from "./bulk";
 import { confirm, domainChoice, MEDIA, poolOptions } from "./common-prompts";
-import { replaceIfFailing } from "./device-prompts";
 import { faultSetChoice } from "./server-prompts";
 import { mint } from "./tokens";
 
@@ -146,6 +146,17 @@ const format = (cluster: Cluster, disk: v1.Disk) =>
     submit: async (values) => void (await post(`disks/${disk.id}/actions/add`, values)),
   });
 
+const formatAll = (cluster: Cluster, disks: v1.Disk[]) => {
+  const run = forEach(disks, nameOfDisk);
+  return prompt({
+    title: `Add ${plural(disks.length, "disk")}`,
+    verb: "Format and add",
+    text: `This formats ${listed(disks.map(nameOfDisk), 10)}. Each must still be blank.`,
+    fields: { pool_id: field.pick("Pool", poolOptions(cluster)) },
+    submit: (values, _, report) => run((disk) => post(`disks/${disk.id}/actions/add`, values), report),
+  });
+};
+
 const exclude = (disk: v1.Disk) =>
   confirm(`Exclude ${nameOfDisk(disk)}?`, "Exclude", "It is never formatted or wiped, and raises no warning.", () =>
     post(`disks/${disk.id}/actions/exclude`),
@@ -156,14 +167,14 @@ const include = (disk: v1.Disk) =>
     post(`disks/${disk.id}/actions/include`),
   );
 
-const inspect = () =>
+export const inspect = () =>
   confirm("Inspect all disks?", "Inspect", "Every agent reads its disks again, which wakes them.", () =>
     post("disks/actions/inspect"),
   );
 
 const healthOf = ({ health, health_warning }: v1.Disk) => health_warning?.replace("-", " ") ?? health;
 
-function Health({ disk }: { disk: v1.Disk }) {
+export function Health({ disk }: { disk: v1.Disk }) {
   return (
     <>
       <Badge state={healthOf(disk)} />
@@ -176,20 +187,19 @@ function Health({ disk }: { disk: v1.Disk }) {
   );
 }
 
-function diskActions(cluster: Cluster, disk: v1.Disk) {
+export function diskActions(cluster: Cluster, disk: v1.Disk) {
   const hasData = !disk.device_id && HOLDS_DATA.includes(disk.reason ?? "");
   if (disk.excluded) return [action("Include", "backend", () => include(disk))];
   return [
     disk.addable && action("Add", "backend", () => format(cluster, disk)),
-    replaceIfFailing(cluster, byId(cluster.devices, disk.device_id)),
     hasData && hasFeature(cluster, "upkeep") && action("Wipe", "backend", () => wipe(disk)),
     (disk.addable || hasData || !!disk.health_warning) && action("Exclude", "backend", () => exclude(disk)),
   ];
 }
 
-/** Of one agent, or of all. */
-export function Disks({ cluster, agent }: { cluster: Cluster; agent?: v1.Agent }) {
-  const disks = useReported<v1.Disk>(cluster, "disks").filter(({ server }) => !agent || server === agent.name);
+/** Those that no table of devices shows. `local`: all are of one server. */
+export function OtherDisks({ cluster, disks, local }: { cluster: Cluster; disks: v1.Disk[]; local?: boolean }) {
+  const add = (chosen: v1.Disk[]) => [action("Add selected", "backend", () => formatAll(cluster, chosen))];
   const columns: Column<v1.Disk>[] = [
     text("Server", ({ server }) => server, "wrap"),
     text("Disk", ({ name }) => name),
@@ -210,12 +220,12 @@ export function Disks({ cluster, agent }: { cluster: Cluster; agent?: v1.Agent }
   ];
   return disks.length ? (
     <Table
-      title="Disks"
+      title="Other disks"
       noun="disks"
       rows={disks.sort((a, b) => a.name.localeCompare(b.name))}
-      columns={columns.slice(agent ? 1 : 0)}
+      columns={columns.slice(local ? 1 : 0)}
       rowKey={({ id }) => id}
-      actions={[action("Inspect", "backend", inspect)]}
+      bulk={{ nameOf: nameOfDisk, actions: add, only: ({ addable }) => addable }}
     />
   ) : null;
 }

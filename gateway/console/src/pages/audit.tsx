@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { capitalize, dateTime } from "../format";
+import { bytes, capitalize, dateTime } from "../format";
 import { displayNames } from "../model";
 import { useGet } from "../query";
 import { badge, Table, type Column } from "../table";
@@ -55,6 +55,36 @@ function describe(action: string) {
   return capitalize(parts.flat().join(" ").trim().replace(/:$/, ""));
 }
 
+/** By the last part of a field's name. */
+const FIELDS: Record<string, string> = {
+  volume_name: "volume",
+  sdc: "client",
+  from_sdc: "from client",
+  sds: "SDS",
+  class_id: "class",
+  guid: "GUID",
+  ip: "IP",
+  pgs: "PGs",
+  auto_pgs: "automatic PGs",
+};
+
+function explainField(path: string, value: string) {
+  const parts = path.split(".").filter((part) => part !== "defs");
+  const name = parts.map((part) => FIELDS[part] ?? part.replaceAll("_", " ")).join(" ");
+  if (value === "true") return name;
+  if (/(^|\.)size$|bytes$/.test(path) && /^\d+$/.test(value) && Number(value) >= 1024)
+    return `${name.replace(/ bytes$/, "")}: ${bytes(Number(value))}`;
+  return `${name}: ${value.replace(/^TOGGLE_(ON|OFF)$/, (_, state: string) => state.toLowerCase())}`;
+}
+
+/** "defs.volume=db read_only=true" becomes "volume: db, read only". The record itself is the tooltip. */
+function explain(detail: string) {
+  const [before = "", ...rest] = displayNames(detail).split(/(?:^| )([a-z][\w.]*)=/);
+  const fields = rest.flatMap((path, index) => (index % 2 ? [] : explainField(path, rest[index + 1] ?? "")));
+  // A command can have an object's id and its name.
+  return [before, ...fields.filter((each, index) => each !== fields[index - 1])].filter(Boolean).join(", ");
+}
+
 const COLUMNS: Column<v1.AuditRecord & { index: number }>[] = [
   { title: "Time", value: (record) => record.index, render: (record) => dateTime(record.time_unix_ms), class: "muted" },
   { title: "Actor", value: (record) => record.actor, class: "wrap" },
@@ -66,7 +96,12 @@ const COLUMNS: Column<v1.AuditRecord & { index: number }>[] = [
     class: "wrap",
   },
   badge("Result", (record) => (record.denied ? "denied" : "done")),
-  { title: "Detail", value: (record) => displayNames(record.detail), class: "prose" },
+  {
+    title: "Detail",
+    value: (record) => `${explain(record.detail)} ${displayNames(record.detail)}`,
+    render: (record) => <span title={record.detail}>{explain(record.detail)}</span>,
+    class: "prose",
+  },
 ];
 
 export function Audit() {

@@ -58,6 +58,7 @@ export function Classes({ cluster }: PageProps) {
       )}
       <Table
         noun="classes"
+        empty="A class gives its volumes limits, bursts, a weight or guaranteed IOPS."
         rows={cluster.classes}
         columns={columns}
         rowKey={(each) => each.id}

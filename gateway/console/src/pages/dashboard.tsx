@@ -58,9 +58,10 @@ function Figures({ cluster }: { cluster: Cluster }) {
       </Figure>
       <Figure
         title="SDSs in service"
-        value={`${sdssUp} of ${sdss.length}`}
+        value={cluster.outage ? "–" : `${sdssUp} of ${sdss.length}`}
         tone={(sdssUp < sdss.length || devicesUp < devices.length) && "warn"}
       >
+        {cluster.outage && `last known: ${sdssUp} of ${sdss.length}, with `}
         {devicesUp} of {plural(devices.length, "device")}
       </Figure>
       <Figure title="Volumes" value={count(volumes.length - snapshots)} tone={blocked > 0 && "bad"}>

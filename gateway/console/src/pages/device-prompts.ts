@@ -90,10 +90,10 @@ export const replaceDevice = async (cluster: Cluster, old: v1.Device) =>
   );
 
 /** For wherever a device is listed. */
-export const replaceIfFailing = (cluster: Cluster, device?: v1.Device) =>
+export const replaceIfFailing = (cluster: Cluster, device?: v1.Device, label = "Replace") =>
   !!device?.disk_warning &&
   device.state !== "removing" &&
-  action("Replace", "backend", () => replaceDevice(cluster, device), { primary: true });
+  action(label, "backend", () => replaceDevice(cluster, device), { primary: true });
 
 const replacement = (cluster: Cluster, old: v1.Device, free: v1.Disk[]) =>
   prompt({

@@ -9,7 +9,7 @@ import { DEVICE } from "../resources";
 import { badge, controls, diskTime, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
-import { Disks } from "./agents";
+import { diskActions, Health, inspect, OtherDisks, useReported } from "./agents";
 import { recoveryActions } from "./cache-prompts";
 import { cacheSummary } from "./caches";
 import { cancelRemoval, drain, MEDIA, rename } from "./common-prompts";
@@ -28,7 +28,27 @@ const placeColumns = (cluster: Cluster): Column<v1.Device>[] => [
   figure("Used", (device) => device.used_bytes, bytes),
 ];
 
-export function DeviceTable({ cluster, sds }: { cluster: Cluster; sds?: v1.Sds }) {
+const diskOf = (disks: v1.Disk[], device: v1.Device) => disks.find(({ device_id }) => device_id === device.id);
+
+const describeDisk = ({ name, serial, wear_percent: wear }: v1.Disk) =>
+  [name, serial, wear !== null && `${wear}% worn`].filter(Boolean).join(", ");
+
+interface Props {
+  cluster: Cluster;
+  /** As the agents report them. */
+  disks: v1.Disk[];
+  sds?: v1.Sds;
+}
+
+/** Each disk is listed once: with its device, or among the others. */
+export function DeviceTable({ cluster, disks, sds }: Props) {
+  const devices = cluster.devices.filter((device) => !sds || device.sds_id === sds.id);
+  const used = new Map(devices.map((device) => [device, diskOf(disks, device)]));
+  const listed = new Set(used.values());
+  const where = (device: v1.Device) => {
+    const disk = used.get(device);
+    return disk ? describeDisk(disk) : device.path;
+  };
   const columns: Column<v1.Device>[] = [
     link("Name", cluster, "devices", (device) => device.id),
     badge("State", deviceState),
@@ -36,9 +56,14 @@ export function DeviceTable({ cluster, sds }: { cluster: Cluster; sds?: v1.Sds }
     figure("Errors/h", (device) => device.recent_errors, count),
     ...ioColumns(cluster).filter(({ title }) => title === "IOPS" || title === "Latency"),
     diskTime(cluster, "Busy"),
-    { title: "Path", value: (device) => device.path, class: "wrap muted" },
+    {
+      title: disks.length ? "Disk" : "Path",
+      value: (device) => `${where(device)} ${device.path}`,
+      render: (device) => <span title={device.path}>{where(device)}</span>,
+      class: "wrap muted",
+    },
   ];
-  if (cluster.devices.some((device) => device.disk_warning))
+  if (devices.some((device) => device.disk_warning))
     columns.push(
       controls(
         ({ name }) => name,
@@ -46,14 +71,35 @@ export function DeviceTable({ cluster, sds }: { cluster: Cluster; sds?: v1.Sds }
       ),
     );
   return (
-    <Table
-      noun="devices"
-      title={sds && "Devices"}
-      rows={cluster.devices.filter((device) => !sds || device.sds_id === sds.id)}
-      columns={columns}
-      rowKey={(device) => device.id}
-      actions={[action("Add device", "backend", () => prompts.addDevice(cluster, sds), { primary: true })]}
-    />
+    <>
+      <Table
+        noun="devices"
+        title={sds && "Devices"}
+        rows={devices}
+        columns={columns}
+        rowKey={(device) => device.id}
+        actions={[
+          disks.length > 0 && action("Inspect", "backend", inspect),
+          action("Add device", "backend", () => prompts.addDevice(cluster, sds), { primary: true }),
+        ]}
+      />
+      <OtherDisks cluster={cluster} disks={disks.filter((disk) => !listed.has(disk))} local={!!sds} />
+    </>
+  );
+}
+
+function Disk({ cluster, disk }: { cluster: Cluster; disk: v1.Disk }) {
+  return (
+    <Card title={`Disk ${disk.name} of ${disk.server}`} aside={<Actions list={diskActions(cluster, disk)} />}>
+      <Facts
+        of={{
+          Health: <Health disk={disk} />,
+          Wear: disk.wear_percent !== null && `${disk.wear_percent}%`,
+          Size: bytes(disk.size_bytes),
+          Excluded: disk.excluded && "Yes",
+        }}
+      />
+    </Card>
   );
 }
 
@@ -87,7 +133,7 @@ function describeSideline({ sideline_cause, sideline_times, sideline_trial_unix_
   return trial ? `${verdict}; next trial ${dateTime(trial * 1000)}` : `${verdict}; a trial is running`;
 }
 
-function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
+function Details({ cluster, device, disk }: { cluster: Cluster; device: v1.Device; disk?: v1.Disk }) {
   const broken = device.base_state === "failed";
   const unit = { kind: "device", id: device.id } as const;
   const blocked = isDrilled(cluster, device.sds_id, device.id) ? "It is the target of the running drill" : undefined;
@@ -143,6 +189,7 @@ function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
           }}
         />
       </Card>
+      {disk && <Disk cluster={cluster} disk={disk} />}
       <Errors device={device} />
       <EventsOf cluster={cluster} object={`device:${device.name}`} />
     </>
@@ -151,11 +198,7 @@ function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
 
 export function Devices({ cluster, id }: PageProps) {
   const device = byId(cluster.devices, id);
-  if (device) return <Details cluster={cluster} device={device} />;
-  return (
-    <>
-      <DeviceTable cluster={cluster} />
-      <Disks cluster={cluster} />
-    </>
-  );
+  const disks = useReported<v1.Disk>(cluster, "disks");
+  if (device) return <Details cluster={cluster} device={device} disk={diskOf(disks, device)} />;
+  return <DeviceTable cluster={cluster} disks={disks} />;
 }

@@ -4,7 +4,7 @@ import { get, post } from "../api";
 import * as field from "../fields";
 import { capitalize, duration } from "../format";
 import { action, prompt, type Prompt } from "../forms";
-import { byId, displayName, hasFeature, sdsState, type Cluster } from "../model";
+import { byId, displayName, hasFeature, probeOf, sdsState, serverState, type Cluster } from "../model";
 import type * as v1 from "../v1";
 import { Badge, Link, Message } from "../widgets";
 import { confirm } from "./common-prompts";
@@ -118,7 +118,8 @@ export function Daemon({ cluster, server, daemon }: { cluster: Cluster; server: 
   const sds = daemon.kind === "sds" ? byId(cluster.sdss, daemon.object_id) : undefined;
   const mdm = daemon.kind === "mdm" ? byId(cluster.mdms, daemon.object_id) : undefined;
   const name = [daemon.kind, server.name].includes(daemon.name) ? "" : displayName(daemon.name);
-  const state = sds ? sdsState(cluster, sds) : daemon.state.replace("-", " ");
+  const probe = mdm && probeOf(cluster, mdm.id);
+  const state = sds ? sdsState(cluster, sds) : (probe?.state ?? daemon.state).replace("-", " ");
   return (
     <div class="daemon">
       {mdm?.role === "tie-breaker" ? "Tie-breaker" : capitalize(KINDS[daemon.kind])}{" "}
@@ -128,10 +129,10 @@ export function Daemon({ cluster, server, daemon }: { cluster: Cluster; server: 
   );
 }
 
-export function State({ server }: { server: v1.Server }) {
+export function State({ cluster, server }: { cluster: Cluster; server: v1.Server }) {
   return (
     <>
-      <Badge state={server.state} /> {server.held && <Badge state="held" />}
+      <Badge state={serverState(cluster, server)} /> {server.held && <Badge state="held" />}
       {server.held && (
         <div class="muted">
           By {server.held_by}, for {duration(server.hold_seconds_left ?? 0)}
@@ -154,6 +155,6 @@ export function machineActions(cluster: Cluster, server: v1.Server) {
     server.held
       ? action("Release", "backend", () => release(server))
       : server.state !== "new" && action("Hold", "backend", () => hold(server), { blocked }),
-    server.state !== "new" && action("Replace", "superuser", () => replace(cluster, server), { blocked }),
+    server.state !== "new" && action("Replace server", "superuser", () => replace(cluster, server), { blocked }),
   ];
 }

@@ -4,7 +4,7 @@ import { del, post } from "../api";
 import { act, creation, pathOf, settingsAction } from "../attributes";
 import * as field from "../fields";
 import { action, Actions, prompt } from "../forms";
-import { type Cluster } from "../model";
+import { probeOf, type Cluster } from "../model";
 import { MDM } from "../resources";
 import type * as v1 from "../v1";
 import { Badge, Card, Item } from "../widgets";
@@ -52,9 +52,9 @@ export function Mdms({ cluster, children }: { cluster: Cluster; children?: Compo
   return (
     <Card title="MDMs" aside={!outage && <Actions list={[action("Add MDM", "administer", () => addMdm())]} />}>
       {children}
-      <div class="grid">
+      <div class="mdms">
         {cluster.mdms.map((mdm) => {
-          const probe = outage?.mdms.find((each) => each.mdm_id === mdm.id);
+          const probe = probeOf(cluster, mdm.id);
           const state = probe?.state ?? (mdm.reachable ? mdm.state : null) ?? "down";
           const canLead = mdm.role === "manager" && !!mdm.reachable && state !== "leader";
           const list = [
@@ -66,7 +66,11 @@ export function Mdms({ cluster, children }: { cluster: Cluster; children?: Compo
             action("Remove", "administer", () => removeMdm(mdm)),
           ];
           return (
-            <Item key={mdm.id} title={mdm.name} aside={<Badge state={state} />}>
+            <Item
+              key={mdm.id}
+              title={[mdm.name, " ", <Badge key="state" state={state} />]}
+              aside={!outage && <Actions of={mdm.name} list={list} />}
+            >
               <span class="muted">
                 {[
                   ROLES[mdm.role],
@@ -77,7 +81,6 @@ export function Mdms({ cluster, children }: { cluster: Cluster; children?: Compo
                   .filter(Boolean)
                   .join(" · ")}
               </span>
-              <div class="row">{!outage && <Actions of={mdm.name} list={list} />}</div>
             </Item>
           );
         })}

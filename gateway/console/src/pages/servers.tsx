@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: MIT
 // One row and one page for each server.
-import type { ComponentChildren } from "preact";
 import { editor, settingsAction } from "../attributes";
 import { isDrilled } from "../drills";
 import { bytes, plural } from "../format";
 import { action, Actions } from "../forms";
-import { byId, deviceState, hasFeature, nameOf, sdsState, type Cluster, type PageProps } from "../model";
+import { byId, deviceState, hasFeature, nameOf, sdsState, serverState, type Cluster, type PageProps } from "../model";
 import { SDS, SYSTEM } from "../resources";
 import { controls, factsOf, ioColumns, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Badge, Card, Facts, Link } from "../widgets";
-import { accept, AgentState, Disks, enableAction, forget, invite, moduleOf, useReported } from "./agents";
+import { accept, AgentState, enableAction, forget, invite, moduleOf, OtherDisks, useReported } from "./agents";
 import { Caches } from "./caches";
 import { cancelRemoval, drain, rename } from "./common-prompts";
 import { replaceIfFailing } from "./device-prompts";
@@ -42,11 +41,11 @@ function rowsOf({ servers }: Cluster, agents: v1.Agent[]): Row[] {
 
 const sdsIds = ({ server }: Row) => sdssOf(server).map(({ object_id }) => object_id);
 
-function Condition({ row: { server, agent } }: { row: Row }) {
+function Condition({ cluster, row: { server, agent } }: { cluster: Cluster; row: Row }) {
   const quiet = server && agent?.state === "connected" && !agent.problem && !agent.setting_up;
   return (
     <>
-      {server && <State server={server} />} {agent && !quiet && <AgentState agent={agent} />}
+      {server && <State cluster={cluster} server={server} />} {agent && !quiet && <AgentState agent={agent} />}
     </>
   );
 }
@@ -66,7 +65,7 @@ function Storage({ cluster, row, disks }: { cluster: Cluster; row: Row; disks: v
         .map((device) => (
           <div key={device.id} class="finding">
             <Link to="devices" id={device.id} /> <Badge state={deviceState(device)} />
-            <Actions of={device.name} list={[replaceIfFailing(cluster, device)]} />
+            <Actions of={device.name} list={[replaceIfFailing(cluster, device, "Replace device")]} />
           </div>
         ))}
       {own
@@ -87,8 +86,12 @@ function release({ server, agent }: Row) {
 
 const columnsOf = (cluster: Cluster, disks: v1.Disk[]): Column<Row>[] => [
   {
-    ...text<Row>("State", ({ server, agent }) => server?.state ?? agent?.state ?? "", "wrap"),
-    render: (row) => <Condition row={row} />,
+    ...text<Row>(
+      "State",
+      ({ server, agent }) => (server ? serverState(cluster, server) : (agent?.state ?? "")),
+      "wrap",
+    ),
+    render: (row) => <Condition cluster={cluster} row={row} />,
   },
   {
     ...text<Row>("Daemons", ({ server }) => server?.daemons.map(({ name }) => name).join(" ") ?? ""),
@@ -114,6 +117,7 @@ function Machine({ cluster, row, disks }: { cluster: Cluster; row: Row; disks: v
       <Facts
         of={{
           ...factsOf(columnsOf(cluster, disks), row),
+          Storage: false, // the tables below have it
           "Kernel module": agent && moduleOf(agent),
           Processors: agent?.cpus,
           Memory: agent?.memory_bytes && bytes(agent.memory_bytes),
@@ -126,7 +130,7 @@ function Machine({ cluster, row, disks }: { cluster: Cluster; row: Row; disks: v
   );
 }
 
-function Sds({ cluster, sds, children }: { cluster: Cluster; sds: v1.Sds; children: ComponentChildren }) {
+function Sds({ cluster, sds, disks }: { cluster: Cluster; sds: v1.Sds; disks: v1.Disk[] }) {
   const unit = { kind: "sds", id: sds.id } as const;
   const blocked = isDrilled(cluster, sds.id) ? "It is the target of the running drill" : undefined;
   const actions = [
@@ -159,8 +163,7 @@ function Sds({ cluster, sds, children }: { cluster: Cluster; sds: v1.Sds; childr
           }}
         />
       </Card>
-      <DeviceTable cluster={cluster} sds={sds} />
-      {children}
+      <DeviceTable {...{ cluster, sds, disks }} />
       <Caches cluster={cluster} sds={sds} />
       <Paths cluster={cluster} from={sds.id} />
       <EventsOf cluster={cluster} object={`sds:${sds.name}`} />
@@ -182,12 +185,12 @@ export function Servers({ cluster, id }: PageProps) {
   const row = byId(rows, id) ?? rows.find((each) => id && sdsIds(each).includes(id));
   const sds = byId(cluster.sdss, id) ?? byId(cluster.sdss, row && sdsIds(row)[0]);
   if (row ?? sds) {
-    const table = row?.agent && <Disks cluster={cluster} agent={row.agent} />;
+    const own = disks.filter(({ server }) => server === row?.agent?.name);
     return (
       <>
         <Back to="servers" />
         {row && <Machine {...{ cluster, row, disks }} />}
-        {sds ? <Sds {...{ cluster, sds }}>{table}</Sds> : table}
+        {sds ? <Sds cluster={cluster} sds={sds} disks={own} /> : <OtherDisks cluster={cluster} disks={own} local />}
       </>
     );
   }

@@ -46,13 +46,13 @@ export const snapshot = (cluster: Cluster, volume: v1.Volume) =>
     submit: ({ name, ...values }) => act(VOLUME, volume.id, "snapshot", { name: name || undefined, ...values }),
   });
 
-export const snapshotGroup = (cluster: Cluster) =>
+export const snapshotGroup = (cluster: Cluster, chosen: v1.Volume[] = []) =>
   prompt({
     title: "Snapshot a consistency group",
     verb: "Take snapshots",
     text: "All volumes are captured at the same instant.",
     fields: {
-      volumes: volumePicker(cluster),
+      volumes: { ...volumePicker(cluster), initial: chosen.map(({ id }) => id).join() },
       read_only: access(),
       secure_seconds: secureFor(cluster, "Secure for", "Not secure"),
     },

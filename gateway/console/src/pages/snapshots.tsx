@@ -7,6 +7,7 @@ import { controls, figure, link, numeric, Table, tenantColumn, type Column } fro
 import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Link, Links } from "../widgets";
 import { backupActions, BackupsOfPolicy } from "./backups";
+import { bulkOfVolumes } from "./bulk";
 import { rename } from "./common-prompts";
 import * as prompts from "./snapshot-prompts";
 
@@ -18,7 +19,7 @@ function protection(volume: v1.Volume) {
 /** A revert overwrites only a volume or clone, and only with a snapshot of its own. */
 export function revertAction(cluster: Cluster, snapshot: v1.Volume, label?: string) {
   const volume = byId(cluster.volumes, snapshot.parent_id);
-  if (!volume || isSnapshot(volume) || !isSnapshot(snapshot)) return false;
+  if (!volume || isSnapshot(volume) || !isSnapshot(snapshot)) return undefined;
   const release = volume.publication_protocol ? "Suspend" : "Unmap";
   const blocked = mappingsOf(cluster, volume).length ? `${release} ${volume.name} first` : undefined;
   const revert = () => prompts.revert(cluster, volume, snapshot);
@@ -127,6 +128,7 @@ export function Snapshots({ cluster }: PageProps) {
       </Card>
       <Table
         noun="snapshots"
+        bulk={bulkOfVolumes(cluster)}
         rows={cluster.volumes.filter(isSnapshot)}
         columns={columns}
         rowKey={(row) => row.id}

@@ -141,6 +141,7 @@ export function Tenants({ cluster, id }: PageProps) {
       )}
       <Table
         noun="tenants"
+        empty="A tenant has its own users, volumes and clients, within quotas, and sees nothing of the others."
         rows={cluster.tenants}
         columns={[link<v1.Tenant>("Name", cluster, "tenants", (row) => row.id), ...FACTS]}
         rowKey={(row) => row.id}

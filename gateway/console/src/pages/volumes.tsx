@@ -12,6 +12,7 @@ import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { HowToAttach } from "./attaching";
 import { lastBackup } from "./backups";
+import { bulkOfDeleted, bulkOfVolumes } from "./bulk";
 import { confirm, rename } from "./common-prompts";
 import { editLabels, labelText } from "./labels";
 import { map, MappingItem } from "./mappings";
@@ -170,7 +171,16 @@ function Deleted({ cluster }: { cluster: Cluster }) {
     ),
   ];
   const rows = cluster.deleted_volumes;
-  return <Table title="Deleted volumes" noun="deleted volumes" rows={rows} columns={columns} rowKey={({ id }) => id} />;
+  return (
+    <Table
+      title="Deleted volumes"
+      noun="deleted volumes"
+      rows={rows}
+      columns={columns}
+      rowKey={({ id }) => id}
+      bulk={bulkOfDeleted}
+    />
+  );
 }
 
 export function Volumes({ cluster, id }: PageProps) {
@@ -197,6 +207,8 @@ export function Volumes({ cluster, id }: PageProps) {
       <div class="stack" hidden={!!selected}>
         <Table
           noun="volumes"
+          empty="Create one, or import a disk image with `ashlar volume import`."
+          bulk={bulkOfVolumes(cluster)}
           rows={selected ? [] : cluster.volumes.filter((volume) => !isSnapshot(volume))}
           columns={columns}
           rowKey={(volume) => volume.id}

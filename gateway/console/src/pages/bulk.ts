@@ -37,7 +37,10 @@ const typed = (phrase: string) =>
 function undoOf(cluster: Cluster, volumes: v1.Volume[]) {
   const pools = [...groupBy(volumes, (volume) => volume.pool_id)];
   return pools
-    .map(([pool, [first]]) => (pools.length > 1 ? `In ${nameOf(cluster, pool)}: ` : "") + retention(cluster, first!).replace(/^It /, "Each "))
+    .map(
+      ([pool, [first]]) =>
+        (pools.length > 1 ? `In ${nameOf(cluster, pool)}: ` : "") + retention(cluster, first!).replace(/^It /, "Each "),
+    )
     .join(" ");
 }
 

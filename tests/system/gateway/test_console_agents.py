@@ -12,10 +12,11 @@ from lib.browser import ENTER, Page, chromium
 from lib.client_agents import Client
 from lib.cluster import DevCluster
 from lib.gateway import Api
-from lib.machines import THREE_SERVERS, new_disk, wait_known
+from lib.machines import THREE_SERVERS, new_disk, wait_known, wait_state
 from lib.native_api import Native
+from lib.replication import write
 from lib.sealing import MakeCluster
-from lib.snapshots import attached
+from lib.snapshots import attached, contents
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
@@ -187,6 +188,29 @@ def test_a_failing_disk_leads_the_alerts_and_nothing_is_up_without_a_quorum(site
         page.find("//tr[td='host2']/td[@data-label='State']/span[.='MDM down']")
         page.find("//tr[td='host1']/td[@data-label='State']/span[.='Was up']")
         assert problems + inspect_places("no-quorum") == []
+
+
+def test_a_disk_with_last_replicas_is_replaced_as_its_alert_advises(site: Site) -> None:
+    c, agents = site
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")
+    write(c, "v", (0, b"data" * (2 << 20)))
+    agents[0].inventory["disks"][0]["smart"] = FAILING
+    c.ashlar("disk", "list")
+    agents[2].stop.set()
+    c.control("kill", "host3")
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.shows("Data is at risk", 30)
+        page.shows("shorten the pool's rebuild grace period")
+        page.go("Pools", "pool1")
+        page.do("Edit settings", rebuild_grace_ms="1s")
+        page.lacks("Data is at risk", 60)
+        page.go("Dashboard", "Replace sds1-d1")
+        page.fill(disk="Another", path=f"{c.dir}/host1b" + ENTER)
+        page.wait("the outcome", lambda: not page.all("//dialog//form"), 60)
+    wait_state(c, 1, "succeeded")
+    assert contents(c, "v") == b"data" * (2 << 20)
 
 
 def test_free_disks_are_added_together(site: Site) -> None:

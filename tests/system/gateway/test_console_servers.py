@@ -8,7 +8,7 @@ import pytest
 
 from lib.access import SECURE, Connection
 from lib.agents import POLL, RESTART, Server
-from lib.browser import Page, chromium
+from lib.browser import ENTER, Page, chromium
 from lib.gateway import Api
 from lib.machines import THREE_SERVERS, new_disk, servers, start_like, wait_known, wait_state
 from lib.sealing import MakeCluster
@@ -24,10 +24,10 @@ def test_a_server_is_held_and_another_replaced(make_cluster: MakeCluster) -> Non
     with chromium() as driver:
         page = Page(driver)
         page.sign_in(Api(c))
-        page.go("Servers")
+        page.go("Servers", "host2")
         page.do("Hold: host2", reason="new kernel")
         page.shows("new kernel")
-        page.press("Hold: host3")
+        page.go("Servers", "host3", "Hold: host3")
         page.shows('"host3" cannot stop')
         problems = page.inspect("machines-refused", VIEWS)
         page.cancel()
@@ -55,6 +55,42 @@ def test_a_server_is_held_and_another_replaced(make_cluster: MakeCluster) -> Non
         page.shows("Replacement of server host3")
         assert problems + page.inspect("operations", VIEWS) == []
         assert [entry for entry in driver.get_log("browser") if entry["source"] in ("javascript", "security")] == []
+
+
+def test_a_server_is_maintained_and_removed_from_its_row(make_cluster: MakeCluster) -> None:
+    c = make_cluster(*THREE_SERVERS, "--sds", "4", "--gateway")
+    c.volume("v", "8MiB")
+    wait_known(c)
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.go("Servers", "Enter maintenance: host2")
+        page.shows("once the operation has succeeded")
+        problems = page.inspect("server-maintenance-dialog", VIEWS)
+        page.confirm()
+        page.shows("Start of the maintenance of server host2")
+        wait_state(c, 1, "succeeded")
+        assert servers(c)["host2"]["maintenance"]
+        page.go("Servers")
+        page.find("//tr[td='host2']/td[@data-label='State']/span[.='Maintenance']")
+        problems += page.inspect("server-maintenance", VIEWS)
+        page.press("Enter maintenance: host3")
+        page.find("//dialog//button[@type='submit']").send_keys(ENTER)
+        page.find("//dialog//*[@role='alert']")
+        page.cancel()
+        page.do("Exit maintenance: host2")
+        wait_state(c, 2, "succeeded")
+        assert not servers(c)["host2"]["held"]
+
+        page.go("Servers", "Remove server: host4")
+        page.find("//dialog//li[contains(., 'sds4')]")
+        problems += page.inspect("server-removal-dialog", VIEWS)
+        page.fill(confirmation="host4")
+        page.confirm()
+        page.shows("Removal of server host4")
+        wait_state(c, 3, "succeeded")
+        assert "sds4" not in [sds["name"] for sds in c.ashlar("sds", "list")["sds"]]
+        assert problems == []
 
 
 def play_agent(server: Server, stop: threading.Event) -> None:

@@ -551,8 +551,8 @@ def test_add_a_server(make_cluster, page):
     page.do("Add device", path=disk)
     wait_until("replicas on the new disk", 60, lambda: cluster.ashlar("device", "show", "sds9-d1")["copies"])
     cluster.wait_balanced()
-    page.do("Enter maintenance")
-    page.do("Exit maintenance")
+    page.do("Enter SDS maintenance")
+    page.do("Exit SDS maintenance")
 
 
 def test_caches_pools_and_mdms(make_cluster, page):

@@ -9,6 +9,7 @@ import type * as v1 from "../v1";
 import { Badge, Link, Message } from "../widgets";
 import { confirm } from "./common-prompts";
 import { checkStillFree, checkTypedPath, diskChoice, freeDisks, typesPath } from "./free-disks";
+import { maintenanceAction, removalAction } from "./server-operations";
 import { successorFields, successors } from "./successors";
 
 const HOLD_S = 1800;
@@ -132,10 +133,12 @@ export function Daemon({ cluster, server, daemon }: { cluster: Cluster; server: 
 export function State({ cluster, server }: { cluster: Cluster; server: v1.Server }) {
   return (
     <>
-      <Badge state={serverState(cluster, server)} /> {server.held && <Badge state="held" />}
+      <Badge state={serverState(cluster, server)} />{" "}
+      {server.held && <Badge state={server.maintenance ? "maintenance" : "held"} />}
       {server.held && (
         <div class="muted">
-          By {server.held_by}, for {duration(server.hold_seconds_left ?? 0)}
+          By {server.held_by}
+          {!server.maintenance && `, for ${duration(server.hold_seconds_left ?? 0)}`}
           {server.hold_reason && `: ${server.hold_reason}`}
         </div>
       )}
@@ -149,12 +152,19 @@ export function State({ cluster, server }: { cluster: Cluster; server: v1.Server
   );
 }
 
-export function machineActions(cluster: Cluster, server: v1.Server) {
+/** A row of the list has only the daily ones; a server's page has `all`. */
+export function machineActions(cluster: Cluster, server: v1.Server, all: boolean) {
+  const known = server.state !== "new";
+  const whole = known && hasFeature(cluster, "operators");
   const blocked = hasFeature(cluster, "servers") ? undefined : "It needs `ashlar system upgrade`";
   return [
+    whole && maintenanceAction(server),
     server.held
-      ? action("Release", "backend", () => release(server))
-      : server.state !== "new" && action("Hold", "backend", () => hold(server), { blocked }),
-    server.state !== "new" && action("Replace server", "superuser", () => replace(cluster, server), { blocked }),
+      ? !server.maintenance && action("Release", "backend", () => release(server))
+      : known && (all || !whole) && action("Hold", "backend", () => hold(server), { blocked }),
+    known &&
+      (all || server.state !== "up") &&
+      action("Replace server", "superuser", () => replace(cluster, server), { blocked }),
+    whole && removalAction(server),
   ];
 }

@@ -105,7 +105,7 @@ const columnsOf = (cluster: Cluster, disks: v1.Disk[]): Column<Row>[] => [
 
 const actionsOf = (cluster: Cluster, { server, agent }: Row, all: boolean) => [
   agent?.state === "pending" && action("Accept", "secure", () => accept(cluster, agent), { primary: true }),
-  ...(server ? machineActions(cluster, server) : []),
+  ...(server ? machineActions(cluster, server, all) : []),
   agent && all && enableAction(cluster, agent),
   agent && (all || agent.state !== "connected") && action("Forget", "secure", () => forget(agent)),
 ];
@@ -135,7 +135,7 @@ function Sds({ cluster, sds, disks }: { cluster: Cluster; sds: v1.Sds; disks: v1
   const blocked = isDrilled(cluster, sds.id) ? "It is the target of the running drill" : undefined;
   const actions = [
     startAction(cluster, unit),
-    maintenance(SDS, sds, [sds]),
+    maintenance(SDS, sds, [sds], "SDS maintenance"),
     action("Rename", "backend", () => rename(SDS, sds)),
     action("Fault set", "backend", () => prompts.setFaultSet(cluster, sds)),
     settingsAction(SDS, "backend", sds),

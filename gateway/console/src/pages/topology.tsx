@@ -16,10 +16,10 @@ import { Mdms } from "./mdms";
 import * as prompts from "./server-prompts";
 import { WhatIfLink } from "./what-if";
 
-export const maintenance = (resource: Resource, target: Named, members: v1.Sds[]) =>
+export const maintenance = (resource: Resource, target: Named, members: v1.Sds[], noun = "maintenance") =>
   members.every(inMaintenance)
-    ? action("Exit maintenance", "backend", () => prompts.exitMaintenance(resource, target))
-    : action("Enter maintenance", "backend", () => prompts.enterMaintenance(resource, target));
+    ? action(`Exit ${noun}`, "backend", () => prompts.exitMaintenance(resource, target))
+    : action(`Enter ${noun}`, "backend", () => prompts.enterMaintenance(resource, target));
 
 function Device({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
   const state = deviceState(device);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/core/cli.h"
+#include "common/attr/destructive.h"
 
 /* Escapes what would end a table cell or start markup. Code spans are left alone. */
 static void put_text(FILE *out, const char *text)
@@ -70,6 +71,19 @@ static void put_contents(FILE *out)
 	}
 }
 
+static void put_destructive(FILE *out)
+{
+	fputs("\n## What commands destroy\n\n"
+	      "The other commands destroy nothing. See [Undoing mistakes](../daily-work/undo.md).\n\n"
+	      "| Command | Effect | To undo |\n| --- | --- | --- |\n",
+	      out);
+	for (const struct ash_destructive *row = ash_destructive_table; row->loses; row++)
+		if (row->command)
+			fprintf(out, "| `%s%s%s` | %s | %s |\n", row->command,
+				row->with ? " --" : "", row->with ?: "", row->loses,
+				row->undo ?: "Not possible.");
+}
+
 void cli_help_markdown(FILE *out)
 {
 	fputs("# Command reference\n\n"
@@ -85,4 +99,5 @@ void cli_help_markdown(FILE *out)
 		for (const struct cli_verb *v = cli_nouns[i]; v->noun; v++)
 			put_verb(out, v);
 	}
+	put_destructive(out);
 }

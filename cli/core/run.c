@@ -2,7 +2,9 @@
 /* From argv to the verb. */
 #include <string.h>
 
+#include "cli/core/destroy.h"
 #include "cli/core/resolve.h"
+#include "cli/core/terminal.h"
 #include "common/base/clean.h"
 
 #define SUGGESTION_TEXT 100
@@ -140,9 +142,19 @@ static int leading(int argc, char **argv)
 	return n < argc ? n : argc;
 }
 
+static int run_resolved(const struct cli_args *a)
+{
+	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)
+		if (o->goal && cli_given(a, o->name))
+			return cli_run_and_wait(a, o->goal);
+	return a->verb->run(a);
+}
+
 static int run_parsed(struct cli_args *a)
 {
 	struct ash_error err = a->fresh ? cli_roll_call(a) : ash_error_ok();
+	const struct cli_args *outer;
+	int code;
 
 	if (!ash_failed(&err))
 		err = cli_resolve(a);
@@ -154,10 +166,10 @@ static int run_parsed(struct cli_args *a)
 		err = cli_imply(a);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)
-		if (o->goal && cli_given(a, o->name))
-			return cli_run_and_wait(a, o->goal);
-	return a->verb->run(a);
+	outer = cli_questions_about(a);
+	code = cli_run_destructive(a, run_resolved);
+	cli_questions_about(outer);
+	return code;
 }
 
 static int run_verb(const struct cli_verb *verb, int argc, char **argv, FILE *out)

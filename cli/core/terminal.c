@@ -8,6 +8,11 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "common/base/pb.h"
+
+#define NAME_MS 2000 /* for an MDM to tell the cluster's name */
+
+static const struct cli_args *asker;
 static struct termios saved;
 static volatile sig_atomic_t raw;
 
@@ -16,21 +21,64 @@ static bool in_foreground(void)
 	return tcgetpgrp(STDIN_FILENO) == getpgrp();
 }
 
+const struct cli_args *cli_questions_about(const struct cli_args *a)
+{
+	const struct cli_args *previous = asker;
+
+	asker = a;
+	return previous;
+}
+
+const char *cli_cluster_text(const Pb__System *system, char text[CLI_CLUSTER_TEXT])
+{
+	const uint8_t *id = system->uuid.data;
+
+	if (system->uuid.len < 4)
+		snprintf(text, CLI_CLUSTER_TEXT, "%s", system->name);
+	else
+		snprintf(text, CLI_CLUSTER_TEXT, "%s (%02x%02x%02x%02x)", system->name, id[0],
+			 id[1], id[2], id[3]);
+	return text;
+}
+
+static void name_cluster(void)
+{
+	struct ash_error no_leader, err;
+	struct cli_args step = *asker;
+	char text[CLI_CLUSTER_TEXT];
+	Pb__Reply *reply;
+
+	step.deadline_ms = cli_now_ms() + NAME_MS;
+	reply = cli_query_any(&step, "map", &no_leader, &err);
+	if (reply && reply->query->map->system)
+		fprintf(stderr, "Cluster %s: ", cli_cluster_text(reply->query->map->system, text));
+	else
+		fputs("No cluster answers. ", stderr);
+	ash_pb_free(reply);
+}
+
 bool cli_ask_yes(const char *question)
 {
 	char answer[16];
 
+	if (asker)
+		name_cluster();
 	fprintf(stderr, "%s [y/N] ", question);
 	return fgets(answer, sizeof(answer), stdin) &&
 	       cli_word_index("y|yes", answer, strcspn(answer, " \n")) >= 0;
+}
+
+bool cli_may_ask(const struct cli_args *a)
+{
+	return !a->json && !(cli_has(a, "yes") && cli_given(a, "yes")) && in_foreground() &&
+	       isatty(fileno(a->out)) && isatty(STDERR_FILENO);
 }
 
 bool cli_confirm(struct cli_args *a, const char *question)
 {
 	bool yes;
 
-	if (a->json || cli_given(a, "yes") || !in_foreground() || !isatty(fileno(a->out)) ||
-	    !isatty(STDERR_FILENO))
+	if (!cli_may_ask(a))
 		return true;
 	yes = cli_ask_yes(question);
 	a->deadline_ms = cli_now_ms() + a->timeout_ms;

@@ -11,6 +11,16 @@
  */
 bool cli_confirm(struct cli_args *a, const char *question);
 
+/* Whether cli_confirm() would ask. */
+bool cli_may_ask(const struct cli_args *a);
+
+/* Questions name the cluster that @a reaches, until the next call. Return: the previous value. */
+const struct cli_args *cli_questions_about(const struct cli_args *a);
+
+#define CLI_CLUSTER_TEXT (ASH_NAME_MAX + 16)
+/* "prod (3f2a9c1b)". The start of the id tells clusters with the default name apart. */
+const char *cli_cluster_text(const Pb__System *system, char text[CLI_CLUSTER_TEXT]);
+
 /* Asks in any case. */
 bool cli_ask_yes(const char *question);
 

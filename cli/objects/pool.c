@@ -56,6 +56,17 @@ static struct ash_error check_write_minimum(const Pb__Map *map, const json_t *va
 		"a write minimum requires the feature \"outages\", which is not enabled; update every MDM and SDS, then run `ashlar system upgrade`");
 }
 
+/* An older MDM would ignore the attribute. */
+static struct ash_error check_purgeable(const Pb__Map *map, const json_t *values)
+{
+	if (!json_object_get(values, "undelete_purgeable") || !map->system ||
+	    ash_gate_has(ASH_GATE_OF(map->system), ASH_GATE_OPERATORS))
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_UNSUPPORTED,
+		"a purgeable retention requires the feature \"operators\", which is not enabled; update every MDM, then run `ashlar system upgrade`");
+}
+
 /* The command asks for three replicas without sites. @pool is NULL if it creates the pool. */
 static bool could_have_write_minimum(const Pb__Pool *pool, const json_t *values)
 {
@@ -110,6 +121,8 @@ static int create(const struct cli_args *a)
 		err = ash_policy_require_shares(reply->query->map->system);
 	if (!ash_failed(&err))
 		err = check_write_minimum(reply->query->map, values);
+	if (!ash_failed(&err))
+		err = check_purgeable(reply->query->map, values);
 	code = ash_failed(&err) ? cli_fail(a, &err)
 				: cli_settings_send(a, &create_settings, reply->query->map, NULL,
 						    values, text);
@@ -214,6 +227,8 @@ static int change(const struct cli_args *a, json_t *values, const char *text)
 		err = read_windows(reply->query->map, values);
 	if (!ash_failed(&err))
 		err = check_write_minimum(reply->query->map, values);
+	if (!ash_failed(&err))
+		err = check_purgeable(reply->query->map, values);
 	if (!ash_failed(&err) && asks_for_share(a))
 		err = ash_policy_require_shares(reply->query->map->system);
 	if (!ash_failed(&err) && cli_has(a, "cold-pool"))
@@ -253,8 +268,9 @@ static int set(const struct cli_args *a)
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	if (cli_number(a, "undelete-retention"))
-		snprintf(retention, sizeof(retention), "; deleted volumes are retained for %s",
-			 ash_duration_format(cli_number(a, "undelete-retention"), period));
+		snprintf(retention, sizeof(retention), "; deleted volumes are retained for %s%s",
+			 ash_duration_format(cli_number(a, "undelete-retention"), period),
+			 cli_number(a, "undelete-purgeable") ? ", as long as there is room" : "");
 	else if (cli_given(a, "undelete-retention"))
 		snprintf(retention, sizeof(retention), "; deleted volumes are not retained");
 	snprintf(text, sizeof(text), "storage pool \"%s\" changed%s", cli_text(a, "pool"),
@@ -393,6 +409,8 @@ static const struct cli_col show_cols[] = {
 	{"Default class", "default_class", CLI_COL_TEXT},
 	{"Guarantee budget (IOPS)", "guarantee_iops", CLI_COL_NUMBER},
 	{"  reserved", "reserved_iops", CLI_COL_NUMBER},
+	{"Undelete retention (s)", "undelete_retention_seconds", CLI_COL_NUMBER},
+	{"  while there is room", "undelete_purgeable", CLI_COL_FLAG},
 	{"Raw capacity", "raw_bytes", CLI_COL_SIZE},
 	{"  spare", "spare_bytes", CLI_COL_SIZE},
 	{"  spare spent", "spare_spent_bytes", CLI_COL_SIZE},
@@ -405,6 +423,7 @@ static const struct cli_col show_cols[] = {
 	{"  reserved, thick", "reserved_thick_bytes", CLI_COL_SIZE},
 	{"  reserved, migration", "reserved_migration_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
+	{"    purgeable", "purgeable_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
 	{"Data that fits", "fits_bytes", CLI_COL_SIZE},
 	{"Used by data", "data_bytes", CLI_COL_SIZE},

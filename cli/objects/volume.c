@@ -415,7 +415,7 @@ const struct cli_verb cli_volume_verbs[] = {
 	{"volume", "list-deleted", "List the volumes that can be undeleted", NULL,
 	 "ashlar volume list-deleted", cli_list_opts, cli_list, &cli_deleted_object},
 	{"volume", "undelete", "Restore a deleted volume or snapshot",
-	 "Needs `ashlar pool set --undelete-retention` before the deletion. Mappings and policy\n"
+	 "The pool needs an undelete retention, as that of `ashlar init` has. Mappings and policy\n"
 	 "membership are not restored.",
 	 "ashlar volume undelete v1", cli_undelete_opts, cli_volume_undelete, NULL},
 	{"volume", "purge", "Free a deleted volume before its retention ends", NULL,

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/core/states.h"
+#include "cli/core/terminal.h"
 #include "cli/drill/stored.h"
 #include "cli/replication/replication.h"
 #include "cli/security/security.h"
@@ -123,6 +124,7 @@ static json_t *to_json(const Pb__QueryReply *q)
 
 static const struct cli_col cols[] = {
 	{"Health", "health", CLI_COL_TEXT},
+	{"Cluster", "cluster.display", CLI_COL_TEXT},
 	{"MDM leader", "leader", CLI_COL_TEXT},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
 	{"  degraded", "degraded_pgs", CLI_COL_NUMBER},
@@ -393,6 +395,17 @@ static json_t *mdm_backup(const Pb__MdmBackupStatus *status)
 			       status);
 }
 
+static json_t *cluster(const Pb__System *system)
+{
+	char text[CLI_CLUSTER_TEXT];
+
+	if (!system)
+		return json_null();
+	return json_pack("{s:o, s:o, s:o}", "name", cli_json_text(system->name), "uuid",
+			 cli_json_uuid(&system->uuid), "display",
+			 cli_json_text(cli_cluster_text(system, text)));
+}
+
 static int status(const struct cli_args *a)
 {
 	struct ash_error err, no_leader;
@@ -405,6 +418,8 @@ static int status(const struct cli_args *a)
 	if (ash_failed(&no_leader))
 		add_no_leader(reply->query);
 	value = to_json(reply->query);
+	json_object_set_new(value, "cluster",
+			    cluster(reply->query->map ? reply->query->map->system : NULL));
 	add_states(a, value, reply->query, !ash_failed(&no_leader));
 	if (reply->query->reduced) {
 		json_object_set_new(value, "resync", json_null());

@@ -55,12 +55,14 @@ static struct ash_error create_pool(const struct cli_args *a)
 	const Pb__System *system = reply ? reply->query->map->system : NULL;
 	/* An earlier release may have begun this init. */
 	bool shares = system && ash_gate_has(ASH_GATE_OF(system), ASH_GATE_SHARES);
+	bool undoes = system && ash_gate_has(ASH_GATE_OF(system), ASH_GATE_OPERATORS);
 
 	if (reply && !reply->query->map->n_domains)
 		err = LOCAL_RUN(NULL, "protection-domain", "create", "--name=pd1");
 	if (reply && !reply->query->map->n_pools && !ash_failed(&err))
 		err = LOCAL_RUN(NULL, "pool", "create", "--name=pool1", "--spare=auto",
-				shares ? "--share-policies=on" : "--share-policies=off");
+				shares ? "--share-policies=on" : "--share-policies=off",
+				undoes ? "--undelete-purgeable=on" : NULL);
 	return err;
 }
 

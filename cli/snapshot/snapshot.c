@@ -51,9 +51,8 @@ int cli_show_outcome(const struct cli_args *a, Pb__Reply *reply, const struct as
 	return code;
 }
 
-/* The request number in @body makes it safe to send again after an MDM failover. */
-static Pb__Reply *change_once(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
-			      uint64_t *request, char *name, struct ash_error *ret_err)
+Pb__Reply *cli_change_once(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
+			   uint64_t *request, char *name, struct ash_error *ret_err)
 {
 	int resends = getentropy(request, sizeof(*request)) ? 0 : RESENDS;
 	char *volume = cli_text(a, "volume");
@@ -191,7 +190,8 @@ static int send_snapshot(const struct cli_args *a, Pb__CmdSnapshot *c)
 		c->defs[i]->n_labels = labels.count;
 	}
 	if (!ash_failed(&err))
-		reply = change_once(a, PB__COMMAND__C_SNAPSHOT, c, &c->request, (char *)"", &err);
+		reply = cli_change_once(a, PB__COMMAND__C_SNAPSHOT, c, &c->request, (char *)"",
+					&err);
 	if (!reply)
 		return cli_fail(a, &err);
 	if (reply->r_case == PB__REPLY__R_ADMIN && reply->admin->n_ids == c->n_defs) {
@@ -319,7 +319,7 @@ static int revert(const struct cli_args *a)
 
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	reply = change_once(a, PB__COMMAND__C_REVERT, &c, &c.request, name, &err);
+	reply = cli_change_once(a, PB__COMMAND__C_REVERT, &c, &c.request, name, &err);
 	return cli_show_outcome(a, reply, &err, "volume \"%s\" reverted to \"%s\"",
 				cli_text(a, "volume"), name);
 }
@@ -389,29 +389,6 @@ static const struct cli_opt delete_opts[] = {
 	{0},
 };
 
-/* The deletion has succeeded, so a failed query is not reported. */
-static void note_retention(const struct cli_args *a, const char *name, uint64_t id, bool is_group)
-{
-	struct ash_error err;
-	Pb__Reply *reply =
-		is_group ? cli_query(a, "map", &err) : cli_query_volume(a, "map", name, &err);
-
-	for (size_t i = 0; reply && i < reply->query->map->n_deleted_volumes; i++) {
-		const Pb__Volume *v = reply->query->map->deleted_volumes[i];
-		json_t *until;
-
-		if ((is_group ? v->group : v->id) != id)
-			continue;
-		until = ash_json_time(v->purge_unix_s);
-		fprintf(stderr,
-			"ashlar: note: \"%s\" is retained and keeps its space until %s; "
-			"`ashlar volume purge --id %llu` frees it now\n",
-			v->name, json_string_value(until), (unsigned long long)v->id);
-		json_decref(until);
-	}
-	pb__reply__free_unpacked(reply, NULL);
-}
-
 /* Whether the vtree of volume @id has members that are related to it only by deduplication. */
 static bool has_other_lineage(const Pb__Map *map, uint64_t id)
 {
@@ -437,7 +414,6 @@ static int send_delete(const struct cli_args *a, Pb__Command__CCase c_case, void
 	Pb__Reply *before = NULL, *reply;
 	struct ash_error err;
 	uint64_t id;
-	int code;
 
 	if (cli_number(a, "mode") == PB__DELETE_MODE__DELETE_WHOLE_VTREE && !is_group && !a->json) {
 		before = cli_query_volume(a, "map", name, &err);
@@ -450,11 +426,8 @@ static int send_delete(const struct cli_args *a, Pb__Command__CCase c_case, void
 		scope = " and its relatives deleted; volumes that share its vtree only through "
 			"deduplication remain";
 	pb__reply__free_unpacked(before, NULL);
-	code = cli_show_outcome(a, reply, &err, "%s \"%s\"%s",
+	return cli_show_outcome(a, reply, &err, "%s \"%s\"%s",
 				is_group ? "consistency group" : a->verb->noun, name, scope);
-	if (id && !a->json && !cli_given(a, "purge"))
-		note_retention(a, name, id, is_group);
-	return code;
 }
 
 static int delete_selected(const struct cli_args *a, Pb__CmdVolumeDelete *c, const char *name)
@@ -528,7 +501,7 @@ const struct cli_verb cli_snapshot_verbs[] = {
 	 cli_volume_clone, NULL},
 	{"snapshot", "revert", "Replace a volume's contents with a snapshot's",
 	 "The volume must be unmapped. All snapshots remain, including newer ones. The present\n"
-	 "contents are lost unless the pool has an undelete retention.",
+	 "contents are kept if the pool has an undelete retention, and are otherwise lost.",
 	 "ashlar snapshot revert s1 --volume v1", revert_opts, revert, NULL},
 	{"snapshot", "delete", "Delete a snapshot or a consistency group",
 	 "Other snapshots and clones keep their contents. Space returns in the background; see\n"

@@ -47,6 +47,10 @@ struct cli_schedule {
 struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule *current,
 				   struct cli_schedule *ret_schedule);
 
+/* The request number in @body makes it safe to send again after an MDM failover. */
+Pb__Reply *cli_change_once(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
+			   uint64_t *request, char *name, struct ash_error *ret_err);
+
 /* ---------------------------------------------------------------- undelete.c */
 
 extern const struct cli_opt cli_undelete_opts[], cli_purge_opts[];

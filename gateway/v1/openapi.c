@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "common/attr/destructive.h"
 #include "gateway/shared/tenants.h"
 #include "gateway/v1/v1.h"
 
@@ -84,6 +85,17 @@ static void add_query(json_t *operation, const struct ash_attr *attrs)
 		add_parameter(operation, "query", attr);
 }
 
+static void add_destruction(json_t *operation, const char *id)
+{
+	const struct ash_destructive *row = ash_destructive_operation(id);
+
+	if (!row)
+		return;
+	gw_set(operation, "x-destroys", json_string(row->loses));
+	if (row->undo)
+		gw_set(operation, "x-undo", json_string(row->undo));
+}
+
 static json_t *add_operation(struct document *d, const struct place *p, const char *status,
 			     json_t *schema)
 {
@@ -100,6 +112,7 @@ static json_t *add_operation(struct document *d, const struct place *p, const ch
 			      "content", content_of("application/json", schema), "4XX", "$ref",
 			      "#/components/responses/Problem", "5XX", "$ref",
 			      "#/components/responses/Problem");
+	add_destruction(operation, p->id ?: name);
 	gw_set(operation, "x-roles", v1_roles(p->method, p->path));
 	gw_set_bool(operation, "x-tenants", gw_tenant_may_request(p->method, p->path));
 	if (strstr(p->path, "{id}"))

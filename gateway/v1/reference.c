@@ -115,6 +115,8 @@ static void put_constraints(struct page *p, const json_t *schema)
 		{"x-feature", "needs feature"},
 		{"writeOnly", "write-only"},
 		{"x-roles", "roles"},
+		{"x-destroys", "effect:"},
+		{"x-undo", "to undo:"},
 	};
 
 	for (size_t i = 0; i < sizeof(labels) / sizeof(labels[0]); i++) {

@@ -15,6 +15,7 @@
 	X(groups) \
 	X(place) \
 	X(ledger) \
+	X(give_way) \
 	X(node_use) \
 	X(layer_use) \
 	X(space_parts) \

@@ -124,7 +124,7 @@ static void add_candidate(struct planner *p, const Pb__Volume *v, const Pb__Volu
 	c->sealed = pool && ash_pool_sealing(pool).data_shards && !v->no_seal;
 	if (members.snapshots)
 		c->delay = "its old snapshots hold the space until they are deleted";
-	else if (pool && pool->undelete_s)
+	else if (pool && pool->undelete_s && !pool->undelete_purgeable)
 		c->delay =
 			"the undelete retention holds the space; see `ashlar volume list-deleted`";
 	set_note(c->out, obstacle ?: "has no possible base among the selected volumes");

@@ -16,6 +16,7 @@ from lib.devcluster import Cluster
 from lib.env import BIN, ROOT
 from lib.mdm_log import commit_entries
 from lib.ports import claim_base, listens, listens_at
+from lib.terminal import run_on_terminal
 from lib.wait import goes_on, wait_until  # noqa: F401
 
 TOP = pathlib.Path(ROOT)
@@ -85,8 +86,10 @@ class MixedCluster:
         env = dict(self.env, XDG_CONFIG_HOME=str(self.dir))
         if credentials:
             env["ASHLAR_CREDENTIALS"] = str(credentials)
-        return subprocess.run([(build or self.old) / "ashlar", *map(str, args), "--timeout", "60"], env=env,
-                              input=stdin, capture_output=True, text=True, timeout=120)
+        argv = [str((build or self.old) / "ashlar"), *map(str, args), "--timeout", "60"]
+        if os.environ.get("ASHLAR_TEST_TERMINAL") and not stdin:
+            return run_on_terminal(argv, env, 120)
+        return subprocess.run(argv, env=env, input=stdin, capture_output=True, text=True, timeout=120)
 
     def ashlar(self, *args, **how):
         """With the old CLI unless another build is named."""

@@ -159,6 +159,13 @@ static const struct ash_attr attrs[] = {
 	 ASH_UNIT_S, .max = 3650 * DAY_S, ASH_DEFAULT(0), .feature = ASH_GATE_SNAPSHOTS,
 	 .option = "undelete-retention", .stored = "undelete_s", .patch = "pool_set.undelete_s",
 	 .present = "pool_set.has_undelete", .label = "Undelete retention"},
+	{"undelete_purgeable", ASH_ATTR_BOOL,
+	 "Keep deleted volumes only while there is room, by default for a day. "
+	 "Setting the retention alone turns this off",
+	 ASH_DEFAULT(false), .feature = ASH_GATE_OPERATORS,
+	 .option = "undelete-purgeable", .stored = "undelete_purgeable",
+	 .input = "pool_add.undelete_purgeable", .patch = "pool_set.undelete_purgeable",
+	 .label = "Purgeable retention"},
 	{"overprovision", ASH_ATTR_NUMBER, "Provision up to this many times the usable capacity",
 	 .min = 1, .max = 1000, ASH_DEFAULT(10), .feature = ASH_GATE_SNAPSHOTS,
 	 .option = "overprovision", .stored = "overprovision", .patch = "pool_set.overprovision",

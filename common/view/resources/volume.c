@@ -225,6 +225,12 @@ static const struct ash_attr deleted[] = {
 	{"labels", ASH_ATTR_LABELS, "Labels", .stored = "labels"},
 	{"retained_until_unix_s", ASH_ATTR_NUMBER, "When it will be purged", ASH_UNIT_UNIX_S,
 	 .stored = "purge_unix_s", .cli = "retained_until"},
+	{"purgeable", ASH_ATTR_BOOL, "It is purged earlier if its space is needed, and counts as free",
+	 .stored = "purgeable"},
+	{"contents_of_id", ASH_ATTR_ID, "The volume that had this data before a revert or replacement",
+	 .flags = ASH_ATTR_NULLABLE, .refers = "volume", .stored = "contents_of", .cli = "contents_of"},
+	{"deletion", ASH_ATTR_NUMBER, "Shared by all that one command deleted; later ones are higher",
+	 .stored = "deleted_version"},
 	{0},
 };
 

@@ -8,7 +8,9 @@
 #include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/snapshots/derived_name.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 #include "mdm/core/apply/snapshots/vtree.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 
@@ -47,6 +49,7 @@ static Pb__Volume *retain(struct mdm_state *st, Pb__Volume *vol)
 	vol->next_layer = vol->policy = vol->policy_seq = 0;
 	vol->purge_unix_s = st->unix_ms / 1000 + mdm_pool(st, vol->pool)->undelete_s;
 	vol->deleted_version = st->making;
+	vol->purgeable = mdm_pool(st, vol->pool)->undelete_purgeable;
 	mdm_add(st, PB__KIND__KIND_DELETED_VOLUME, vol);
 	return vol;
 }
@@ -62,6 +65,7 @@ void mdm_volume_retain_contents(struct mdm_state *st, const Pb__Volume *vol)
 	if (!mdm_name_derive(st, vol->name, NULL, "-before-revert", name))
 		snprintf(name, sizeof(name), "%.49s-before-revert", vol->name);
 	mdm_set_string(&copy->name, name);
+	copy->contents_of = mdm_gate_enabled(st, ASH_GATE_OPERATORS) ? vol->id : 0;
 	retain(st, copy);
 }
 
@@ -280,6 +284,7 @@ static void undelete_apply(struct mdm_state *st, const void *body, struct mdm_re
 		if (*c->name)
 			mdm_set_string(&vol->name, c->name);
 		vol->purge_unix_s = vol->deleted_version = 0;
+		vol->purgeable = false;
 		mdm_serial_yield(st, vol);
 		restore_ancestry(st, vol);
 		mdm_add(st, PB__KIND__KIND_VOLUME, vol);
@@ -317,16 +322,18 @@ bool mdm_expiry_due(const struct mdm_state *st, uint64_t unix_s)
 
 static struct ash_error expire_check(const struct mdm_state *st, const void *body)
 {
-	return ash_error_ok();
+	return mdm_check_purgeable(st, ((const Pb__CmdExpire *)body)->n_purge);
 }
 
 static void expire_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
 	const struct mdm_table *deleted = &st->table[PB__KIND__KIND_DELETED_VOLUME];
+	const Pb__CmdExpire *c = body;
 	uint64_t now = st->unix_ms / 1000;
 	struct batch batch = batch_begin(st);
 
+	mdm_purge_listed(st, c->purge, c->n_purge, c->reason);
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *vol = volumes->obj[i];
 

@@ -8,6 +8,7 @@
 #include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/migration/regroup.h"
 #include "mdm/core/apply/sealing/sealing.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
@@ -84,7 +85,6 @@ static const struct user users[] = {
 	{PB__KIND__KIND_FAULT_SET, PB__KIND__KIND_SDS, offsetof(Pb__Sds, fault_set)},
 	{PB__KIND__KIND_SDS, PB__KIND__KIND_DEVICE, offsetof(Pb__Device, sds)},
 	{PB__KIND__KIND_POOL, PB__KIND__KIND_VOLUME, offsetof(Pb__Volume, pool)},
-	{PB__KIND__KIND_POOL, PB__KIND__KIND_DELETED_VOLUME, offsetof(Pb__Volume, pool)},
 	{PB__KIND__KIND_POOL, PB__KIND__KIND_DEVICE, offsetof(Pb__Device, pool)},
 };
 
@@ -155,6 +155,12 @@ static struct ash_error check_remove_pool(const struct mdm_state *st, uint64_t p
 {
 	struct ash_error err = mdm_check_not_cold_pool(st, pool);
 
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (!ash_failed(&err) && vol->pool == pool && !vol->purgeable)
+			err = ash_error_make(
+				ASH_E_IN_USE,
+				"storage pool \"%s\" still has deleted volume \"%s\"; remove that first",
+				mdm_name(st, PB__KIND__KIND_POOL, pool), vol->name);
 	if (!ash_failed(&err))
 		err = check_unused(st, PB__KIND__KIND_POOL, pool);
 	return ash_failed(&err) ? err : mdm_check_no_migration_into(st, pool);
@@ -215,6 +221,7 @@ static void remove_pool(struct mdm_state *st, const Pb__Pool *pool)
 	Pb__Domain *domain = mdm_domain(st, pool->domain);
 	uint64_t id = pool->id;
 
+	mdm_purge_pool(st, id, "the pool was deleted");
 	for (size_t i = t->count; i-- > 0;) {
 		Pb__Tombstone *stone = t->obj[i];
 

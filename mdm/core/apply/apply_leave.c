@@ -14,6 +14,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/migration/regroup.h"
 #include "mdm/core/apply/sealing/sealing.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 
 /* ---------------------------------------------------------------- what would be left */
 
@@ -138,7 +139,7 @@ static struct ash_error check_no_volume(const struct mdm_state *st, uint64_t poo
 			return ash_error_make(ASH_E_IN_USE, "storage pool \"%s\" has volume \"%s\"",
 					      mdm_name(st, PB__KIND__KIND_POOL, pool), vol->name);
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		if (vol->pool == pool)
+		if (vol->pool == pool && !vol->purgeable)
 			return ash_error_make(ASH_E_IN_USE,
 					      "storage pool \"%s\" retains deleted volume \"%s\"",
 					      mdm_name(st, PB__KIND__KIND_POOL, pool), vol->name);
@@ -182,6 +183,7 @@ static void leave_apply(struct mdm_state *st, const void *body, struct mdm_resul
 
 	res->id = c->id;
 	if (c->kind == PB__KIND__KIND_POOL) {
+		mdm_purge_pool(st, c->id, "the pool's devices are being removed");
 		mdm_pool(st, c->id)->had_volume = false;
 		mdm_touch(st, PB__KIND__KIND_POOL, mdm_pool(st, c->id));
 		return;

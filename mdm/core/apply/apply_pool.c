@@ -13,6 +13,7 @@
 #include "mdm/core/apply/migration/regroup.h"
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/sideline.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 #include "mdm/core/apply/windows.h"
 #include "mdm/core/apply/write_minimum.h"
 #include "mdm/core/state/gate.h"
@@ -69,6 +70,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err))
 		err = mdm_check_compression_level(st, c->compression_level);
 	if (!ash_failed(&err))
+		err = mdm_check_purgeable(st, c->undelete_purgeable);
+	if (!ash_failed(&err))
 		err = mdm_check_class_id(st, "default_class", c->default_class);
 	if (!ash_failed(&err))
 		err = mdm_check_layout(st, &empty, c->layout);
@@ -92,6 +95,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	pool->id = res->id = mdm_new_id(st);
 	ash_settings_init(&ash_pool_table, pool);
 	ash_settings_store(&ash_pool_table, "pool_add", c, pool);
+	mdm_purgeable_stored(pool, false, c->undelete_purgeable);
 	if (c->share_policies) {
 		set_share(pool->rebuild, ASH_SHARE_REBUILD_DEFAULT);
 		set_share(pool->rebalance, ASH_SHARE_REBALANCE_DEFAULT);
@@ -204,6 +208,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err))
 		err = mdm_check_windows(st, c->windows);
 	if (!ash_failed(&err))
+		err = mdm_check_purgeable(st, c->undelete_purgeable);
+	if (!ash_failed(&err))
 		err = mdm_check_class_id(st, "default_class", c->default_class);
 	if (!ash_failed(&err) && c->has_guarantee_iops)
 		err = mdm_admit_budget(st, pool, c->guarantee_iops);
@@ -286,6 +292,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		note_spare(st, pool, c);
 	mdm_log_write_minimum(st, pool, c->min_write_replicas);
 	ash_settings_store(&ash_pool_table, "pool_set", c, pool);
+	mdm_purgeable_stored(pool, c->has_undelete, c->undelete_purgeable == PB__TOGGLE__TOGGLE_ON);
 	ash_policy_normalize(pool->rebuild, false);
 	ash_policy_normalize(pool->rebalance, true);
 	if (c->pg_count)

@@ -127,7 +127,7 @@ bool room_known(const struct mdm_service *svc)
 const char *room_advice(const struct mdm_state *st, uint64_t pool)
 {
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		if (vol->pool == pool)
+		if (vol->pool == pool && !vol->purgeable)
 			return "add devices, purge retained volumes (`ashlar volume list-deleted`), "
 			       "or delete volumes or snapshots";
 	if (group_health_room_advice(st, pool))

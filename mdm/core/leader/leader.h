@@ -167,12 +167,38 @@ struct ledger_device {
 struct ledger_barrier {
 	uint64_t id, claim, version; /* see pb.PoolShare */
 	uint64_t owner, until_ns;    /* the command that waits for it; 0: none any more */
+	bool stands;		     /* for purgeable volumes, and for no command */
+	/* As of when it was raised. */
+	bool defers_writes;
+	uint64_t unwritten, devices;
+};
+
+/* ledger_give_way.c */
+struct ledger_purge {
+	size_t volumes;	    /* that are purgeable */
+	uint64_t bytes;	    /* of the used space, that count as free */
+	uint64_t assumed;   /* to be freed, while a command is tried */
+	bool defers_writes; /* those that find no room are retried, since a purge will make some */
+	bool refused;	    /* a replica had no room meanwhile */
+	unsigned streak;    /* of purges that followed each other closely */
+	/* The purges of these map versions have not freed their space yet. */
+	bool freeing;
+	uint64_t since_version, until_version;
+	uint64_t expected;	    /* the most that they free */
+	uint64_t left, progress_ns; /* a measure of the work, and when it last changed */
+	uint64_t report_serial;	    /* of the barrier whose reports show the result; 0: none yet */
 };
 
 /* Mostly as of the last update. */
 struct ledger_pool {
 	Pb__PoolShare *share;
 	struct ledger_barrier barrier;
+	uint64_t barrier_serial; /* counts the barriers */
+	uint64_t confirmed_serial,
+		confirmed_version; /* of the last one that all devices confirmed */
+	uint64_t withheld;	   /* the most thick space that a device's barrier may keep free */
+	bool renews_barrier;
+	struct ledger_purge purge;
 	uint64_t assumed; /* charged in addition, during ledger_fits() */
 	uint64_t capacity, reserved, free;
 	uint64_t incoming;  /* the part of @reserved that an older SDS cannot derive from the map */

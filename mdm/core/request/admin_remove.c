@@ -253,15 +253,21 @@ bool admin_leave_takes_room(const Pb__Command *cmd)
 
 /* ---------------------------------------------------------------- pools without volumes */
 
-static bool has_volume(const struct mdm_state *st, uint64_t pool)
+/* Purgeable volumes count only if @cmd is possible with them. */
+static bool has_volume(const struct mdm_state *st, uint64_t pool, const Pb__Command *cmd)
 {
+	bool purgeable = false;
+
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
 		if (vol->pool == pool)
 			return true;
-	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		if (vol->pool == pool)
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol) {
+		if (vol->pool == pool && !vol->purgeable)
 			return true;
-	return mdm_migration_into(st, pool) || mdm_pool(st, pool)->n_migrations;
+		purgeable |= vol->pool == pool;
+	}
+	return mdm_migration_into(st, pool) || mdm_pool(st, pool)->n_migrations ||
+	       (purgeable && !mdm_check(st, cmd).code);
 }
 
 /* A pool that the command takes a device from, and whose groups seem to hold something though the
@@ -276,7 +282,7 @@ static uint64_t idle_pool(const struct mdm_state *st, const Pb__Command *cmd)
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (mdm_pool(st, dev->pool)->had_volume &&
 		    mdm_belongs(st, dev, (int)(r ? r->kind : l->kind), r ? r->id : l->id) &&
-		    !has_volume(st, dev->pool))
+		    !has_volume(st, dev->pool, cmd))
 			return dev->pool;
 	return 0;
 }

@@ -31,7 +31,8 @@ struct ash_error svc_check_labels(const struct mdm_state *st, Pb__VolumeLabel *c
 		MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
 			*total_bytes += mdm_labels_bytes(vol->labels, vol->n_labels);
 		MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-			*total_bytes += mdm_labels_bytes(vol->labels, vol->n_labels);
+			if (!vol->purgeable)
+				*total_bytes += mdm_labels_bytes(vol->labels, vol->n_labels);
 	}
 	*total_bytes += mdm_labels_bytes(labels, count);
 	if (*total_bytes <= MDM_LABELS_TOTAL_BYTES)

@@ -25,7 +25,8 @@ static bool is_named(const Pb__Selection *select, const Pb__Volume *vol)
 		if (!strcmp(select->volumes[i], vol->name))
 			return true;
 	for (size_t i = 0; i < select->n_volume_ids; i++)
-		if (select->volume_ids[i] == vol->id)
+		if (select->volume_ids[i] == vol->id ||
+		    (vol->contents_of && select->volume_ids[i] == vol->contents_of))
 			return true;
 	return false;
 }

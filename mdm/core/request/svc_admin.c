@@ -139,7 +139,7 @@ void svc_admin_propose(struct svc_call *call)
 		wait |= ash_failed(&err) || !room_known(call->svc);
 	}
 	if (!ash_failed(&err) && takes_room(cmd))
-		err = ledger_admit(call->svc, room_taker(cmd, &parts));
+		err = ledger_admit_purging(call->svc, room_taker(cmd, &parts), &wait);
 	if (!ash_failed(&err) && takes_room(cmd) &&
 	    (!wait || svc_now(call->svc) >= call->deadline_ns)) {
 		err = ledger_confirm(call->svc, room_taker(cmd, &parts),

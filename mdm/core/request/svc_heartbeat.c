@@ -57,6 +57,15 @@ static void take_damaged(struct mdm_service *svc, struct svc_dev *dev, const Pb_
 		worn_told(svc);
 }
 
+/* While writes are deferred, only a replica has refused, and its primary has the client retry. */
+static void note_refusal(struct mdm_service *svc, struct svc_pool *p)
+{
+	if (p->ledger.purge.defers_writes)
+		p->ledger.purge.refused = true;
+	else
+		p->refused_ns = svc_now(svc);
+}
+
 static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t sds)
 {
 	struct svc_sds *known = svc_sds(svc, sds);
@@ -83,7 +92,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 			drill_take_stats(svc, &d->stats, from);
 		}
 		if (d->reported && grown(d->stats.refused, from->refused))
-			svc_pool(svc, dev->pool)->refused_ns = svc_now(svc);
+			note_refusal(svc, svc_pool(svc, dev->pool));
 		d->reported = true;
 		d->stats = *from;
 		d->stats.n_nodes = 0;

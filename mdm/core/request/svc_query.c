@@ -293,6 +293,7 @@ static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)
 	sum->spare_spent += c->spare_spent;
 	sum->reserved_thick += c->reserved_thick;
 	sum->reserved_migration += c->reserved_migration;
+	sum->purgeable += c->purgeable;
 	sum->used += c->used;
 	sum->shards += c->shards;
 	sum->usable += c->usable;

@@ -238,7 +238,7 @@ LEFT_OUT = {
     "snapshot-policies": "backup_target_id",
     "peers": "addresses", "replication-groups": "peer_pool_name", "sdss": "fault_set_id", "volumes": "locked",
     "pools": "auto_seal_memory auto_spare cold_pool_id compression erasure_code preferred_site shards_per_fault_set "
-             "sites min_write_replicas",
+             "sites min_write_replicas undelete_purgeable",
 }
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from lib.env import ROOT
 from lib.replication import SMALL, pair, sync, write
-from lib.snapshots import MIB, connect, contents
+from lib.snapshots import MIB, connect, contents, wait_space
 from lib.wait import wait_until
 
 
@@ -228,3 +228,17 @@ def test_a_replicated_disk(make_cluster):
     target.follow(target.refusal("vdisk_free", disk))
     target("vdisk_free", disk)
     assert target.listed() == []
+
+
+@pytest.mark.ci
+def test_freed_disks_and_snapshots_make_room_for_the_next(make_cluster):
+    c = make_cluster("--mdm", "1", "--sds", "2", "--pgs", "16", "--device-size", "256MiB")
+    c.ashlar("pool", "set", "pool1", "--undelete-purgeable", "on")
+    node, mib = Node(c, "refill"), c.ashlar("pool", "show", "pool1")["usable_bytes"] * 8 // 10 // MIB
+    for _ in range(3):
+        disk = node.alloc(100, mib)
+        write(c, "refill.vm-100-disk-0", *((chunk * MIB, b"x" * 4096) for chunk in range(mib)))
+        node("volume_snapshot", disk, "s")
+        node("vdisk_free", disk)
+        assert node.listed() == [] and c.ashlar("volume", "list-deleted")["deleted_volumes"]
+        wait_space(c, "pool", "pool1", used=0)

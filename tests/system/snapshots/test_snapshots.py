@@ -139,7 +139,7 @@ def test_a_deletion_says_what_is_retained(c):
     c.ashlar("volume", "create", "a", "--size", "1MiB")
     done = c.run("volume", "delete", "a")
     assert (done.stdout, done.stderr) == ('volume "a" deleted\n', "")
-    for advice in re.findall(r"`ashlar ([^`]*)`", notes):
+    for advice in re.findall(r"`ashlar ([^`]*)` frees it now", notes):
         c.ashlar(*advice.split())
     assert c.ashlar("volume", "list-deleted")["deleted_volumes"] == []
 

@@ -221,16 +221,16 @@ static void test_removal_names_the_object(void **state)
 	char *text;
 
 	free(run("volume delete --name v1 --force", 0));
-	assert_int_equal(sent_admin(0)->command->remove->kind, PB__KIND__KIND_VOLUME);
-	assert_true(sent_admin(0)->command->remove->force);
-	assert_string_equal(sent_admin(0)->volume, "v1");
-	assert_int_equal(fake.count, 2); /* the second request asks whether it is retained */
+	assert_int_equal(sent_admin(1)->command->remove->kind, PB__KIND__KIND_VOLUME);
+	assert_true(sent_admin(1)->command->remove->force);
+	assert_string_equal(sent_admin(1)->volume, "v1");
+	assert_int_equal(fake.count, 3); /* queries before and after it tell what was lost */
 	text = run("device remove --device sds1-d1", 0);
 	assert_string_equal(text, "device \"sds1-d1\" removed\n");
 	free(text);
-	assert_int_equal(sent_admin(2)->command->remove->kind, PB__KIND__KIND_DEVICE);
-	assert_false(sent_admin(2)->command->remove->force);
-	assert_string_equal(sent_admin(2)->device, "sds1-d1");
+	assert_int_equal(sent_admin(3)->command->remove->kind, PB__KIND__KIND_DEVICE);
+	assert_false(sent_admin(3)->command->remove->force);
+	assert_string_equal(sent_admin(3)->device, "sds1-d1");
 	fake.note = "its copies move away first";
 	text = run("device remove --device sds1-d1", 0);
 	assert_string_equal(text, "device \"sds1-d1\" is being removed\n"

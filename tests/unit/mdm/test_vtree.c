@@ -119,6 +119,53 @@ static void expire(uint64_t unix_s)
 
 /* ---------------------------------------------------------------- single rules */
 
+static void make_purgeable(void)
+{
+	COMMAND(cmd, body, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+
+	body.pool = c.pool;
+	body.undelete_purgeable = PB__TOGGLE__TOGGLE_ON;
+	c.st->system->level = ash_gate_level_of(ASH_GATE_OPERATORS) - 1;
+	assert_int_equal(run(&c, &cmd), ASH_E_UNSUPPORTED);
+	c.st->system->level = ASH_GATE_SUPPORTED_LEVEL;
+	must(&c, &cmd);
+}
+
+static void purgeable_snapshots_give_way_at_the_depth_limit(void **state)
+{
+	uint64_t made[MDM_VTREE_DEPTH_MAX + 10];
+	const size_t count = sizeof(made) / sizeof(*made);
+
+	make_purgeable();
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	for (size_t i = 0; i < count; i++) {
+		made[i] = snapshot(base);
+		assert_int_equal(delete_volume(made[i], PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	}
+	/* The head takes one layer, and the next snapshot needs another. */
+	assert_int_equal(COUNT(DELETED_VOLUME), MDM_VTREE_DEPTH_MAX - 2);
+	for (size_t i = 0; i < count; i++)
+		assert_int_equal(!!mdm_deleted_volume(c.st, made[i]),
+				 i >= count - COUNT(DELETED_VOLUME));
+}
+
+static void an_early_purge_spares_what_was_promised(void **state)
+{
+	uint64_t ids[] = {snapshot(base), snapshot(base), base};
+	COMMAND(cmd, body, Expire, EXPIRE, CMD_EXPIRE, expire);
+
+	mdm_pool(c.st, c.pool)->undelete_s = 100;
+	assert_int_equal(delete_volume(ids[0], PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	make_purgeable();
+	assert_int_equal(delete_volume(ids[1], PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	body.purge = ids;
+	body.n_purge = 3;
+	must(&c, &cmd);
+	assert_non_null(mdm_deleted_volume(c.st, ids[0]));
+	assert_null(mdm_deleted_volume(c.st, ids[1]));
+	assert_non_null(mdm_volume(c.st, base));
+}
+
 static void removal_modes(void **state)
 {
 	/* base -> a -> b -> d, base -> e; bits of the survivors when a is named */
@@ -657,6 +704,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		TEST(removal_modes),
 		TEST(limits),
+		TEST(purgeable_snapshots_give_way_at_the_depth_limit),
+		TEST(an_early_purge_spares_what_was_promised),
 		TEST(generations_of_clones_are_explained),
 		TEST(only_writable_snapshots_are_provisioned),
 		TEST(failover_abandons_the_cut_and_delays_retiring),

@@ -132,7 +132,8 @@ static struct ash_error check_choice(const struct mdm_state *st, const Pb__Tenan
 	bool counts = mdm_counts_in_class(vol) && !(was && mdm_counts_in_class(was));
 	bool promised = mdm_volume_is_promised(st, vol) &&
 			!(was && (mdm_counts_in_class(was) || mdm_volume_is_promised(st, was)));
-	bool joins = vol->class_id && (counts || promised) && !(was && was->deleted_version);
+	bool joins = vol->class_id && (counts || promised) &&
+		     !(was && was->deleted_version && !was->purgeable);
 
 	if (changes && ((was->class_id && !may_choose(st, tenant, was)) ||
 			(!vol->class_id && !may_choose(st, tenant, vol))))

@@ -130,18 +130,36 @@ static struct ash_error check_replace(const struct mdm_state *st, const Pb__CmdR
 	return mdm_check_replaceable(st, vol);
 }
 
+/* A revert to what a replacement has overwritten takes the volume back to its former vtree. */
+static struct ash_error check_return(const struct mdm_state *st, const Pb__Volume *vol,
+				     const Pb__Volume *former)
+{
+	const char *tie = tie_to_vtree(st, vol, former);
+
+	if (tie)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"volume \"%s\" %s, so it cannot return to its former vtree; run "
+			"`ashlar volume copy %s %s --replace` instead",
+			vol->name, tie, former->name, vol->name);
+	return mdm_check_replaceable(st, vol);
+}
+
 struct ash_error mdm_check_new_contents(const struct mdm_state *st, const Pb__CmdRevert *c)
 {
 	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
 	struct ash_error err = ash_error_ok();
 
-	if (!c->replace && vol->lineage != source->lineage)
+	if (!c->replace && source->contents_of == vol->id && vol->vtree != source->vtree)
+		err = check_return(st, vol, source);
+	else if (!c->replace && vol->lineage != source->lineage && source->contents_of != vol->id)
 		return ash_error_invalid(
 			"source",
 			"volume \"%s\" is related to \"%s\" only through deduplication; to "
 			"overwrite it anyway, use `ashlar volume copy --replace`",
 			vol->name, source->name);
-	if (c->replace || c->unchanged_since || c->snapshot_size || c->deduplicate)
+	if (!ash_failed(&err) &&
+	    (c->replace || c->unchanged_since || c->snapshot_size || c->deduplicate))
 		err = require_feature(st);
 	if (!ash_failed(&err) && c->deduplicate && !c->replace)
 		err = ash_error_invalid("deduplicate", "only a replacement can deduplicate");
@@ -201,7 +219,7 @@ void mdm_volume_join_vtree(struct mdm_state *st, Pb__Volume *vol, const Pb__Volu
 	/* The old handle may be the id of the old root layer, which will get a tombstone. */
 	mdm_set_vtree(st, vol, source->vtree, mdm_new_id(st));
 	vol->parent = 0;
-	vol->lineage = vol->id;
+	vol->lineage = source->contents_of == vol->id ? source->lineage : vol->id;
 	vol->first_pg = source->first_pg;
 	ash_pb_free(vol->placement);
 	vol->placement = source->placement ? ash_pb_clone(source->placement) : NULL;

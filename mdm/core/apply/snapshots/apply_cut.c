@@ -144,7 +144,7 @@ static bool has_snapshots(const struct mdm_state *st, uint64_t vtree)
 static const char *depth_advice(const struct mdm_state *st, uint64_t vtree, bool counts_merging)
 {
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		if (vol->vtree == vtree)
+		if (vol->vtree == vtree && !vol->purgeable)
 			return "deleted snapshots count while they are retained: see `ashlar volume "
 			       "list-deleted`, free them with `ashlar volume purge VOLUME`, and "
 			       "delete with --purge";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The life of layers: creation, garbage collection, marking runs for merge, and retiring them. */
 #include "common/base/clean.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
@@ -213,7 +214,7 @@ static struct mdm_objects layers_of(const struct mdm_state *st, const struct ash
 	return layers;
 }
 
-void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees)
+static void settle(struct mdm_state *st, const struct ash_htab *vtrees)
 {
 	struct mdm_objects layers = layers_of(st, vtrees);
 	/* A vtree has at most one thick volume to thaw. */
@@ -242,6 +243,13 @@ void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees)
 			update_layer(st, &t, mdm_layer(st, t.node[i].id));
 	}
 	free(t.node);
+}
+
+void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees)
+{
+	do
+		settle(st, vtrees);
+	while (mdm_purge_obstacles(st, vtrees));
 	ash_htab_done(vtrees);
 }
 

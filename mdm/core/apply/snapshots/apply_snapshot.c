@@ -8,6 +8,7 @@
 #include "mdm/core/apply/hooks.h"
 #include "mdm/core/apply/snapshots/contents.h"
 #include "mdm/core/apply/snapshots/derived_name.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
@@ -296,12 +297,15 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 
 	if (!vol || !source)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, source ? c->volume : c->source);
-	if (vol == source || (vol->vtree != source->vtree && !c->replace))
+	if (vol == source ||
+	    (vol->vtree != source->vtree && !c->replace && source->contents_of != vol->id))
 		return ash_error_invalid(
 			"source",
 			"volume \"%s\" cannot be reverted to \"%s\": the source must "
 			"be another volume of its vtree; see `ashlar snapshot list`",
 			vol->name, source->name);
+	if (!ash_failed(&err))
+		err = mdm_check_purgeable(st, c->purge);
 	if (!ash_failed(&err))
 		err = mdm_check_new_contents(st, c);
 	if (!ash_failed(&err))
@@ -357,7 +361,9 @@ void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 	Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
 	const char *left = left_behind(st, vol, source);
 
-	if (!source->owner || !equals_a_snapshot(st, vol))
+	/* A deduplication loses nothing, and is meant to free the old layers. */
+	if (!c->purge && !(c->deduplicate && mdm_pool(st, vol->pool)->undelete_purgeable) &&
+	    (!source->owner || !equals_a_snapshot(st, vol)))
 		mdm_volume_retain_contents(st, vol);
 	vol->layer = cut->members[0]->layer;
 	vol->next_layer = 0;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Changing the owner of existing objects, and opening an SDC to all tenants. */
 #include "mdm/core/apply/backups/backups.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 #include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/apply/targets/targets.h"
 #include "mdm/core/apply/tenants/tenants.h"
@@ -52,7 +53,7 @@ static struct ash_error draft_vtrees(const struct mdm_state *st, struct mdm_draf
 			if (!ash_failed(&err))
 				err = draft_member(st, draft, &families, named, vol);
 		MDM_EACH_BY(st, MDM_DELETED_BY_VTREE, named->vtree, Pb__Volume, vol)
-			if (!ash_failed(&err))
+			if (!ash_failed(&err) && !vol->purgeable)
 				err = draft_member(st, draft, &families, named, vol);
 	}
 	ash_htab_done(&families);
@@ -156,6 +157,8 @@ static void assign_apply(struct mdm_state *st, const void *body, struct mdm_resu
 			continue;
 		touch_tenant(st, vol->tenant_id);
 		mdm_restores_change_owner(st, vol->vtree);
+		/* The new owner must not be able to undelete what the former one has deleted. */
+		mdm_purge_by(st, MDM_DELETED_BY_VTREE, vol->vtree, "the vtree has a new owner");
 		mdm_vtree_set_tenant(st, vol->vtree, c->tenant_id);
 	}
 	for (size_t i = 0; i < c->n_sdcs; i++) {

@@ -4,6 +4,7 @@
 
 #include "mdm/core/apply/classes/classes.h"
 #include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/snapshots/purgeable.h"
 #include "mdm/core/apply/tenants/tenants.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/security/access.h"
@@ -59,13 +60,13 @@ static struct ash_error check_no_principals(const struct mdm_state *st, const Pb
 static struct ash_error check_delete(const struct mdm_state *st, const Pb__Tenant *t)
 {
 	const Pb__HostGroup *group = ASH_PB_FIND(mdm_targets(st), groups, tenant_id, t->id);
-	const Pb__Volume *deleted = mdm_index_at(st, MDM_DELETED_BY_TENANT, t->id, 0);
 	const Pb__Volume *vol = mdm_index_at(st, MDM_VOLUMES_BY_TENANT, t->id, 0);
 
 	if (vol)
 		return still_has(t, "volume", vol->name);
-	if (deleted)
-		return still_has(t, "deleted volume", deleted->name);
+	MDM_EACH_BY(st, MDM_DELETED_BY_TENANT, t->id, Pb__Volume, deleted)
+		if (!deleted->purgeable)
+			return still_has(t, "deleted volume", deleted->name);
 	if (group)
 		return still_has(t, "host group", group->name);
 	MDM_EACH(st, KIND(SDC), Pb__Sdc, sdc)
@@ -235,6 +236,7 @@ static void tenant_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	res->id = t->id;
 	mdm_touch(st, KIND(TENANT), t);
 	if (c->op == OP(DELETE)) {
+		mdm_purge_by(st, MDM_DELETED_BY_TENANT, t->id, "the tenant was deleted");
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "REMOVED", KIND(TENANT), t->name,
 			  "tenant \"%s\" was removed", t->name);
 		mdm_remove(st, KIND(TENANT), t->id);

@@ -63,11 +63,18 @@ static struct ash_error check_class(const struct mdm_state *st, const Pb__Tenant
 	return ash_error_ok();
 }
 
+static const char *purge_advice(const struct mdm_state *st, const Pb__Tenant *tenant)
+{
+	MDM_EACH_BY(st, MDM_DELETED_BY_TENANT, tenant->id, Pb__Volume, vol)
+		if (!vol->purgeable)
+			return PURGE_ADVICE;
+	return "";
+}
+
 static struct ash_error compare(const struct mdm_state *st, const Pb__Tenant *tenant,
 				const Pb__TenantUse *before, const Pb__TenantUse *after)
 {
-	const char *purge =
-		mdm_index_count(st, MDM_DELETED_BY_TENANT, tenant->id) ? PURGE_ADVICE : "";
+	const char *purge = purge_advice(st, tenant);
 	const struct {
 		const char *what, *advice;
 		uint64_t limit, before, after;
@@ -169,8 +176,10 @@ static void draft_undelete(const struct mdm_state *st, struct mdm_draft *draft,
 	Pb__Volume *vol =
 		c->purge ? NULL : mdm_draft_volume(draft, mdm_deleted_volume(st, c->volume));
 
-	if (vol)
-		vol->deleted_version = vol->source_policy = 0;
+	if (!vol)
+		return;
+	vol->deleted_version = vol->source_policy = 0;
+	vol->purgeable = false;
 }
 
 static Pb__Volume *draft_derived(struct mdm_draft *draft, const Pb__Volume *source, bool clone)
@@ -208,8 +217,9 @@ static void draft_revert(const struct mdm_state *st, struct mdm_draft *draft,
 {
 	const Pb__Volume *source = mdm_volume(st, c->source);
 	Pb__Volume *vol = mdm_draft_volume(draft, mdm_volume(st, c->volume));
+	const Pb__Pool *pool = mdm_pool(st, vol->pool);
 
-	if (mdm_pool(st, vol->pool)->undelete_s && !source->owner)
+	if (pool->undelete_s && !pool->undelete_purgeable && !c->purge && !source->owner)
 		draft_derived(draft, vol, false)->read_only =
 			true; /* the deleted former contents */
 	vol->size = MAX(vol->size, source->size);
@@ -355,7 +365,7 @@ static struct ash_error check_undelete(const struct mdm_state *st, const Pb__Cmd
 	live = use->snapshots;
 	ash_pb_free(use);
 	MDM_EACH_BY(st, MDM_DELETED_BY_TENANT, tenant->id, Pb__Volume, deleted)
-		live -= deleted->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT;
+		live -= deleted->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT && !deleted->purgeable;
 	if (live < tenant->max_snapshots)
 		return ash_error_ok();
 	return ash_error_make(ASH_E_QUOTA,

@@ -71,10 +71,17 @@ struct ledger_account {
 	uint64_t migrations; /* to complete them, and conversions of sealed data */
 	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
 	uint64_t taken, free;
+	uint64_t purgeable;    /* the part of @used that operators see as free */
 	uint64_t shards;       /* the part of @taken that is sealed or reserved for conversions */
 	uint64_t final_shards; /* what remains of that when they have ended */
 	bool known;	       /* some device has reported its usage */
 };
+
+/* What remains taken once the purgeable volumes have given way. */
+static inline uint64_t ledger_lasting(const struct ledger_account *a)
+{
+	return a->taken - a->purgeable;
+}
 
 /* A command to evaluate. Each member may be NULL. */
 struct ledger_what_if {
@@ -188,8 +195,34 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Hear
 struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd, uint64_t owner);
 void ledger_take_barrier(struct mdm_service *svc, const Pb__Device *dev,
 			 const Pb__DeviceStats *from);
-/* Lifts the barrier once its command has been applied or abandoned. */
+/*
+ * Lifts the barrier once its command has been applied or abandoned. In a pool with purgeable
+ * volumes, a standing one takes its place.
+ */
 void ledger_review_barrier(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now);
+/* Brings confirmed_serial and confirmed_version up to date. */
+void ledger_note_confirmation(struct mdm_service *svc, const Pb__Pool *pool);
+/* Asks a standing barrier for new reports. Return: the confirmed_serial that shows them. */
+uint64_t ledger_renew_barrier(struct mdm_service *svc, const Pb__Pool *pool);
+/* Thick volumes have written since, so the devices report less room than they have. */
+static inline bool ledger_withholds_too_much(const struct ledger_pool *p, uint64_t unwritten)
+{
+	return p->withheld > unwritten + p->capacity / 100;
+}
+
+/* PoolShare.claim. */
+uint64_t ledger_barrier_claim(struct mdm_service *svc, const Pb__Pool *pool);
+
+/* ---------------------------------------------------------------- ledger_give_way.c */
+
+/**
+ * ledger_admit_purging() - ledger_admit(), for a command to which purgeable volumes give way.
+ * @ret_wait: set while the space is being freed, with the result ASH_E_STATE; call again.
+ *
+ * Nothing is purged for a command that would not fit even then.
+ */
+struct ash_error ledger_admit_purging(struct mdm_service *svc, const Pb__Command *cmd,
+				      bool *ret_wait);
 
 /* ---------------------------------------------------------------- ledger_cancel.c */
 

@@ -64,6 +64,7 @@ static const Pb__Device *overfull_device(struct mdm_service *svc, const Pb__Pool
 {
 	bool known;
 	uint64_t used_per_pg = ctl_pool_used(svc, pool->id, &known) / pool->pg_count;
+	uint64_t freed_per_pg = svc_pool(svc, pool->id)->ledger.purge.assumed / pool->pg_count;
 
 	groups_count(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -74,6 +75,7 @@ static const Pb__Device *overfull_device(struct mdm_service *svc, const Pb__Pool
 		uint64_t used =
 			MAX(d->stats.used, own[ASH_REPLICA_BUILDING] ? pgs * used_per_pg : 0);
 
+		used -= MIN(used, pgs * freed_per_pg);
 		if (dev->pool == pool->id && share &&
 		    used + share + ledger_margin(svc, pool, pgs, claim) > dev->capacity)
 			return dev;
@@ -454,8 +456,9 @@ static uint64_t capacity_without_spare(struct mdm_service *svc, const Pb__Pool *
 
 bool ledger_fits_without(struct mdm_service *svc, const Pb__Pool *pool, int kind, uint64_t id)
 {
-	return ledger_account(svc, pool).taken <=
-	       capacity_without_spare(svc, pool, kind, id, false);
+	struct ledger_account a = ledger_account(svc, pool);
+
+	return ledger_lasting(&a) <= capacity_without_spare(svc, pool, kind, id, false);
 }
 
 /* The shards move too, and the small servers among the others may be unable to take their part. */

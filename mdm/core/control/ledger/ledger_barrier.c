@@ -111,11 +111,48 @@ static struct ash_error check_available(struct mdm_service *svc, const Pb__Comma
 		pool->name, pgs);
 }
 
+/* Changes when a device is opened or gets its first replica, before which it has no claim. */
+static uint64_t sum_of_devices(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t sum = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (takes_part(svc, dev, pool) &&
+		    svc_dev(svc, dev->id)->ledger.pgs[ASH_REPLICA_IN_SYNC])
+			sum += dev->id + dev->incarnation;
+	return sum;
+}
+
 static void set_barrier(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_barrier b)
 {
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	p->barrier_serial++;
+	p->renews_barrier = false;
+	b.defers_writes = b.id && p->purge.defers_writes;
+	b.unwritten = ledger_account(svc, pool).unwritten + b.claim;
+	p->withheld = MAX(p->withheld, b.unwritten);
+	b.devices = sum_of_devices(svc, pool);
 	b.version = svc->st->version;
 	*barrier_of(svc, pool->id) = b;
 	svc_request_heartbeats(svc, pool->domain);
+}
+
+static uint64_t new_id(struct mdm_service *svc)
+{
+	return svc->port->rand64(svc->port) >> 1 | 1;
+}
+
+static bool is_confirmed(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	if (is_awaited(svc, pool, p->barrier.id))
+		return false;
+	p->confirmed_serial = p->barrier_serial;
+	p->confirmed_version = p->barrier.version;
+	p->withheld = p->barrier.unwritten;
+	return true;
 }
 
 /* Return: the pool has a confirmed barrier for this command. */
@@ -127,12 +164,12 @@ static bool has_passed(struct mdm_service *svc, const Pb__Command *cmd, const Pb
 
 	if (!b->owner)
 		set_barrier(svc, pool,
-			    (struct ledger_barrier){.id = svc->port->rand64(svc->port) >> 1 | 1,
+			    (struct ledger_barrier){.id = new_id(svc),
 						    .owner = owner,
 						    .claim = ledger_claim(svc, cmd, pool).bytes +
 							     ledger_pending_cuts(svc, pool)});
 	b->until_ns = svc_now(svc) + ms * SVC_MS;
-	return !is_awaited(svc, pool, b->id);
+	return is_confirmed(svc, pool);
 }
 
 static struct ash_error unconfirmed(const Pb__Pool *pool)
@@ -186,14 +223,56 @@ static bool is_committing(struct mdm_service *svc)
 	return svc->taking_room;
 }
 
+void ledger_note_confirmation(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	if (barrier_of(svc, pool->id)->id)
+		is_confirmed(svc, pool);
+}
+
+uint64_t ledger_renew_barrier(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	p->renews_barrier = true;
+	return p->barrier_serial + 1;
+}
+
+/* A device fixes what it withholds, and the thick space below that, when it sees a new barrier. */
+static bool is_outdated(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	return p->renews_barrier || p->barrier.defers_writes != p->purge.defers_writes ||
+	       p->barrier.devices != sum_of_devices(svc, pool) ||
+	       ledger_withholds_too_much(p, p->unwritten);
+}
+
 void ledger_review_barrier(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
 {
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	bool must_stand = p->purge.volumes || p->purge.freeing, is_due;
 	struct ledger_barrier *b = barrier_of(svc, pool->id);
 
 	if (!b->version) /* the last leader may have left one, for a command that has committed */
 		b->version = svc->st->version;
 	if (now >= b->until_ns)
 		b->owner = 0;
-	if (b->id && !b->owner && !is_committing(svc) && !ledger_pending_cuts(svc, pool))
-		set_barrier(svc, pool, (struct ledger_barrier){0});
+	if (b->stands)
+		is_due = !must_stand || (is_confirmed(svc, pool) && is_outdated(svc, pool));
+	else if (b->id)
+		is_due = !b->owner && !is_committing(svc) && !ledger_pending_cuts(svc, pool);
+	else
+		is_due = must_stand;
+	if (is_due)
+		set_barrier(svc, pool,
+			    (struct ledger_barrier){.id = must_stand ? new_id(svc) : 0,
+						    .stands = must_stand});
+}
+
+uint64_t ledger_barrier_claim(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_barrier *b = barrier_of(svc, pool->id);
+
+	/* A byte per PG is the least that gives each device a claim. */
+	return MAX(b->claim, b->defers_writes ? pool->pg_count : 0);
 }

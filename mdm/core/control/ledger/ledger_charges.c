@@ -78,10 +78,17 @@ static uint64_t overhead_of(struct mdm_service *svc, const Pb__Pool *pool)
 	return pg_usage_is_exact(svc, pool) ? pg_usage_devices(svc, pool->id)->overhead : 0;
 }
 
-uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
+static uint64_t held_bytes(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
 {
 	return ctl_pool_used(svc, pool->id, ret_known) +
 	       (ledger_shards(svc, pool) + overhead_of(svc, pool)) / ash_pool_replicas(pool);
+}
+
+uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
+{
+	uint64_t held = held_bytes(svc, pool, ret_known);
+
+	return held - MIN(held, svc_pool(svc, pool->id)->ledger.purge.assumed);
 }
 
 /* ---------------------------------------------------------------- what it will hold */
@@ -253,10 +260,15 @@ struct ledger_account ledger_account_if(struct mdm_service *svc, const Pb__Pool 
 {
 	struct charges c = {.svc = svc, .pool = pool, .what_if = what_if, .share = share};
 	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
+	const struct ledger_purge *purge = &svc_pool(svc, pool->id)->ledger.purge;
 	uint64_t heads = mirrors_in(svc, pool).n[ASH_USAGE_THICK] * ASH_BLOCK_BYTES;
 	uint64_t held = ledger_shards(svc, pool) / ash_pool_replicas(pool), thick = add_all(&c);
 
-	a.used = ledger_used(svc, pool, &a.known);
+	a.used = held_bytes(svc, pool, &a.known);
+	/* The rest of an assumed purge lies in a vtree that is to arrive. */
+	a.limits.capacity += purge->assumed - MIN(purge->assumed, a.used);
+	a.used -= MIN(a.used, purge->assumed);
+	a.purgeable = MIN(a.used, purge->bytes);
 	a.unwritten = thick - MIN(thick, heads) + ledger_pending_cuts(svc, pool) +
 		      ledger_pending_transfers(svc, pool);
 	a.thick = a.unwritten - MIN(a.unwritten, c.arriving_thick);

@@ -56,7 +56,8 @@ static struct ledger_claim of_revert(struct mdm_service *svc, const Pb__CmdRever
 	if (is_thick_in(svc->st, source, pool) && !mdm_volume_frozen(svc->st, source))
 		return (struct ledger_claim){source->name, node_use_head_bytes(svc, source, 0)};
 	growth = source->size - MIN(vol->size, source->size);
-	retains = mdm_pool(svc->st, vol->pool)->undelete_s && !mdm_volume_frozen(svc->st, vol);
+	retains = mdm_pool(svc->st, vol->pool)->undelete_s && !c->purge &&
+		  !mdm_volume_frozen(svc->st, vol);
 	if (!is_thick_in(svc->st, vol, pool) || (!growth && !retains))
 		return nothing;
 	return (struct ledger_claim){vol->name,

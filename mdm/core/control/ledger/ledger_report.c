@@ -114,7 +114,7 @@ static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool,
 
 	if (pool->spare_pct >= pct ||
 	    !(pool->auto_spare ? automatic_remedy(svc, pool, a, remedy)
-			       : fixed_remedy(svc, pool, a->taken, pct, remedy)))
+			       : fixed_remedy(svc, pool, ledger_lasting(a), pct, remedy)))
 		return;
 	ash_size_format(a->limits.spare, spare, sizeof(spare));
 	if (shards.pct > cap->spare_needed_pct)
@@ -189,7 +189,7 @@ static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, const struc
 	unsigned long long taken_pct = ash_taken_pct(s->capacity);
 	uint32_t closed = room_closed_groups(svc, pool);
 
-	if (closed)
+	if (closed && !svc_pool(svc, pool->id)->ledger.purge.defers_writes)
 		mdm_reason_add_pool(q, MDM_DEGRADED, "POOL_FULL", s,
 				    "%u of %u PGs are full: a device has only spare and reserved "
 				    "capacity left; %s",
@@ -225,12 +225,13 @@ static void fill_capacity(struct mdm_service *svc, const Pb__Pool *pool, const P
 	c->spare = a->limits.spare;
 	c->spare_spent = a->limits.spare_spent;
 	c->usable = a->limits.capacity;
-	c->used = a->used;
+	c->used = a->used - a->purgeable;
+	c->purgeable = a->purgeable;
 	c->shards = ledger_shards(svc, pool);
 	c->narrowed_shards = ledger_narrowed_shards(svc, pool);
 	c->reserved_thick = a->thick;
 	c->reserved_migration = a->migrations;
-	c->free = a->free;
+	c->free = c->usable - MIN(c->usable, ledger_lasting(a));
 	c->fits = mdm_pool_seals(pool) ? ledger_data_that_fits(svc, pool, NULL) : c->usable;
 	c->provisioned = volumes.thick + volumes.thin;
 	c->untold = !svc_serves(svc) || !is_usage_known(svc, pool, s);
@@ -344,6 +345,6 @@ void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool)
 	a = ledger_account(svc, pool);
 	if (!a.known || !a.limits.capacity)
 		return;
-	watch_fill(svc, pool, a.taken * 100 / a.limits.capacity);
+	watch_fill(svc, pool, ledger_lasting(&a) * 100 / a.limits.capacity);
 	watch_spare(svc, pool, &a.limits);
 }

@@ -220,7 +220,7 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Hear
 		if (!p->share->raw && !p->share->capacity)
 			continue;
 		p->share->barrier = p->barrier.id;
-		p->share->claim = p->barrier.claim;
+		p->share->claim = ledger_barrier_claim(svc, pool);
 		p->share->barrier_version = p->barrier.version;
 		reply->shares =
 			(Pb__PoolShare **)mdm_list_grow((void *)reply->shares, reply->n_shares);

@@ -88,7 +88,7 @@ uint64_t ledger_spare_lacks(struct mdm_service *svc, const Pb__Pool *pool,
 	if (l.capacity >= a->limits.capacity)
 		return 0;
 	most = l.capacity / 100 * fill_limit_pct(svc, pool, &l.configured, spare_pct);
-	return a->taken - MIN(a->taken, most);
+	return ledger_lasting(a) - MIN(ledger_lasting(a), most);
 }
 
 /* A replica that has returned still needs space to catch up. */

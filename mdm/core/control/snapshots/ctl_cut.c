@@ -156,13 +156,26 @@ static void advance(struct mdm_service *svc, struct cut_job *job, const Pb__Cut 
 
 /* ---------------------------------------------------------------- attempts */
 
+/* A thick volume's present contents are purgeable too, so a revert does not fail for them. */
+static struct ash_error admit(struct mdm_service *svc, Pb__Command *cmd)
+{
+	struct ash_error err = ledger_admit_purging(svc, cmd, &(bool){false});
+
+	if (err.code != ASH_E_CAPACITY || cmd->c_case != PB__COMMAND__C_REVERT ||
+	    cmd->revert->purge ||
+	    !mdm_pool(svc->st, mdm_volume(svc->st, cmd->revert->volume)->pool)->undelete_purgeable)
+		return err;
+	cmd->revert->purge = true;
+	return ledger_admit_purging(svc, cmd, &(bool){false});
+}
+
 static void begin_attempt(struct mdm_service *svc, struct cut_job *job)
 {
 	job->err = mdm_check(svc->st, job->cmd);
 	if (!ash_failed(&job->err))
 		job->err = drill_give_way(svc, job->cmd);
 	if (!ash_failed(&job->err))
-		job->err = ledger_admit(svc, job->cmd);
+		job->err = admit(svc, job->cmd);
 	if (!ash_failed(&job->err))
 		job->err = ledger_confirm(svc, job->cmd, job->request);
 	if (ash_failed(&job->err)) {

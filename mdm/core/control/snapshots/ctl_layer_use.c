@@ -321,6 +321,7 @@ static void layer_use_report(struct mdm_service *svc, Pb__QueryReply *q)
 	for (size_t i = 0; i < q->n_pools; i++) {
 		Pb__CapacityUse *cap = q->pools[i]->capacity;
 
+		cap->reclaimable -= smaller(cap->reclaimable, cap->purgeable);
 		cap->shared = smaller(cap->shared, cap->used);
 		cap->reclaimable = smaller(cap->reclaimable, cap->used - cap->shared);
 		cap->exclusive = cap->used - cap->shared - cap->reclaimable;

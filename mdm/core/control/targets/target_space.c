@@ -17,7 +17,7 @@ static void add_pool(struct mdm_service *svc, Pb__Targets *list, const Pb__Pool 
 		return;
 	space.pool = pool->id;
 	space.usable_bytes = account.limits.capacity;
-	space.taken_bytes = account.taken;
+	space.taken_bytes = ledger_lasting(&account);
 	space.high_pct = limits.high_pct;
 	space.critical_pct = limits.critical_pct;
 	space.level = (uint32_t)svc_pool(svc, pool->id)->level;

@@ -167,7 +167,7 @@ static struct ash_error admit_offer(struct mdm_service *svc, const Pb__Replicati
 	cmd.c_case = PB__COMMAND__C_SDR;
 	cmd.sdr = (Pb__CmdSdr *)r;
 	if (!ash_failed(&err))
-		err = ledger_admit(svc, &cmd);
+		err = ledger_admit_purging(svc, &cmd, &(bool){false});
 	return ash_failed(&err) ? err : ledger_confirm(svc, &cmd, g->id);
 }
 

@@ -296,7 +296,7 @@ static void count_volume(struct tally *t, const Pb__Volume *vol)
 	struct vtree_cost *vtree = ash_htab_get(&t->by_vtree, vol->vtree);
 	Pb__Volume written;
 
-	if (!owns_volume(t->use->tenant_id, vol) || is_at_operators_cost(t, vol))
+	if (!owns_volume(t->use->tenant_id, vol) || vol->purgeable || is_at_operators_cost(t, vol))
 		return;
 	if (vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT && mdm_volume_is_promised(t->st, vol)) {
 		written = *vol;

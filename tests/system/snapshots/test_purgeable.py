@@ -1,0 +1,165 @@
+# SPDX-License-Identifier: MIT
+"""Purgeable volumes count as free space, and give way before a write or a command would fail."""
+import errno
+
+import nbd
+import pytest
+
+from lib.gateway import Api, metric
+from lib.native_api import Native
+from lib.snapshots import MIB, attached, refused, wait_space
+from lib.tenants import run_lines
+from lib.wait import wait_until
+
+pytestmark = pytest.mark.ci
+
+SMALL = ("--sds", "3", "--pgs", "32", "--device-size", "256MiB")
+
+
+@pytest.fixture(name="c")
+def fixture_c(make_cluster, request):
+    made = make_cluster(*SMALL, *getattr(request, "param", ("--mdm", "1")))
+    made.ashlar("pool", "set", "pool1", "--undelete-purgeable", "on")
+    return made
+
+
+def pool(c):
+    return c.fresh("pool", "show", "pool1")
+
+
+def share(c, percent):
+    """In MiB."""
+    return pool(c)["usable_bytes"] * percent // 100 // MIB
+
+
+def deleted(c):
+    return [each["name"] for each in c.ashlar("volume", "list-deleted")["deleted_volumes"]]
+
+
+def write_chunks(disk, count, byte=b"a", length=4096):
+    """Returns how many were not refused. They are written at once, faster than the SDSs report."""
+    block, written = nbd.Buffer.from_bytearray(bytearray(byte * length)), 0
+    for cookie in [disk.aio_pwrite(block, chunk * MIB) for chunk in range(count)]:
+        try:
+            while not disk.aio_command_completed(cookie):
+                assert disk.poll(60000), "a write hangs"
+            written += 1
+        except nbd.Error as error:
+            assert error.errnum == errno.ENOSPC
+    return written
+
+
+def fill(c, name, mib, *options):
+    c.ashlar("volume", "create", name, "--size", f"{mib}MiB", *options)
+    with attached(c, name) as disk:
+        return write_chunks(disk, mib)
+
+
+def test_a_full_pool_is_emptied_and_filled_again(c):
+    usable = share(c, 100)
+    for round_ in range(3):
+        assert 0.9 * usable < sum(fill(c, f"v{round_}-{i}", usable // 3) for i in range(4)) <= usable
+        assert not deleted(c)
+        for i in range(4):
+            c.ashlar("volume", "delete", f"v{round_}-{i}")
+        wait_space(c, "pool", "pool1", used=0)
+        assert deleted(c)
+
+
+@pytest.mark.parametrize("c", [("--mdm", "1", "--gateway")], indirect=True)
+def test_its_space_is_free_until_writes_need_it_oldest_first(c):
+    part = share(c, 28)
+    for name in "oldest", "middle", "newest":
+        assert fill(c, name, part) == part
+        c.ashlar("volume", "delete", name)
+    wait_space(c, "pool", "pool1", used=0, purgeable=3 * part)
+    assert pool(c)["free_bytes"] == pool(c)["usable_bytes"]
+    assert not {"POOL_HIGH", "POOL_NEAR_FULL"} & {each["code"] for each in c.status()["reason_details"]}
+    wait_until("the metric", 20, lambda: metric(Api(c), "pool_purgeable_bytes", pool="pool1") == 3 * part * MIB)
+    assert fill(c, "next", part) == part
+    assert deleted(c) == ["middle", "newest"]
+    assert c.messages("VOLUME_PURGED") == ['deleted volume "oldest" was purged early: the pool is nearly full']
+    assert not c.messages("POOL_FULL", "POOL_HIGH", "POOL_CRITICAL")
+
+
+def test_commands_take_its_space_only_if_they_then_fit(c):
+    part = share(c, 40)
+    for name in "older", "newer":
+        fill(c, name, part)
+        c.ashlar("volume", "delete", name)
+    assert fill(c, "live", share(c, 5))
+    assert "do not fit" in refused(c, "volume", "create", "huge", "--size", f"{share(c, 99)}MiB", "--thick")
+    assert deleted(c) == ["older", "newer"]
+    assert fill(c, "thick", part, "--thick") == part
+    assert deleted(c) == ["newer"]
+
+
+def test_deleted_snapshots_give_way_to_overwrites(c):
+    part = share(c, 30)
+    fill(c, "v", part)
+    with attached(c, "v") as disk:
+        for generation in b"123456":
+            run_lines(c, "snapshot create s --volume v\nsnapshot delete s")
+            assert write_chunks(disk, part, bytes([generation]), MIB) == part
+        assert {bytes(disk.pread(4096, chunk * MIB)) for chunk in range(part)} == {b"6" * 4096}
+    assert 0 < len(deleted(c)) < 3
+
+
+def test_a_thick_volume_is_reverted_although_its_data_cannot_be_kept(c):
+    part = share(c, 60)
+    run_lines(c, f"volume create v --size {part}MiB --thick\nsnapshot create empty --volume v")
+    with attached(c, "v") as disk:
+        assert write_chunks(disk, part) == part
+    c.roll_call()
+    run_lines(c, "snapshot revert empty --volume v")
+    assert not deleted(c)
+    with attached(c, "v") as disk:
+        assert disk.pread(4096, 0) == bytes(4096) and write_chunks(disk, part) == part
+
+
+def test_a_promised_volume_does_not_give_way(c):
+    part = share(c, 60)
+    fill(c, "promised", part)
+    run_lines(c, """pool set pool1 --undelete-retention 1d
+        volume delete promised
+        pool set pool1 --undelete-purgeable on""")
+    assert fill(c, "next", part) < part
+    assert deleted(c) == ["promised"]
+
+
+def test_a_pool_with_only_purgeable_volumes_is_taken_apart(c):
+    fill(c, "v", 4)
+    c.ashlar("volume", "delete", "v")
+    for device in c.ashlar("device", "list")["devices"]:
+        c.ashlar("device", "remove", device["name"], "--wait", "--timeout", 60)
+    run_lines(c, "pool delete pool1")
+    assert not deleted(c)
+
+
+@pytest.mark.parametrize("c", [("--mdm", "3")], indirect=True)
+def test_it_gives_way_with_an_sds_down_and_a_new_leader(c):
+    part = share(c, 70)
+    fill(c, "old", part)
+    run_lines(c, f"volume delete old\nvolume create new --size {part}MiB")
+    c.control("kill", "sds3")
+    c.wait_down("sds3")
+    with attached(c, "new") as disk:
+        c.control("kill", c.leader())
+        assert write_chunks(disk, part) == part
+    assert not deleted(c)
+
+
+@pytest.mark.parametrize("c", [("--mdm", "1", "--gateway")], indirect=True)
+def test_both_apis_fill_a_pool_with_thick_volumes_again_and_again(c):
+    native, scaleio, size = Native(c), Api(c), share(c, 80)
+    pool_id = native.named("/pools", "pool1")["id"]
+    for _ in range(2):
+        made = native.post("/volumes", name="v", size_bytes=size * MIB, pool_id=pool_id, thick=True)
+        with attached(c, "v") as disk:
+            assert write_chunks(disk, size) == size
+        native.delete(f"/volumes/{made['id']}")
+        made = scaleio.volume("v", volumeSizeInKb=None, exactSizeInKb=size * 1024, volumeType="ThickProvisioned")
+        with attached(c, "v") as disk:
+            assert write_chunks(disk, size) == size
+        scaleio.act("Volume", made, "removeVolume", removeMode="ONLY_ME")
+    assert deleted(c) == ["v"]

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Forms that are built from the native API's OpenAPI document, and submit to that API.
 import { get, patch, post } from "./api";
+import { learnOperations, type Paths } from "./destructive";
 import * as field from "./fields";
 import { capitalize, count, exactBytes } from "./format";
 import { action, prompt, type Outcome, type Prompt } from "./forms";
@@ -74,7 +75,10 @@ export function fitFormsTo(cluster: Cluster) {
 }
 
 export async function loadSchemas() {
-  schemas ??= (await get<{ components: { schemas: Record<string, Schema> } }>("openapi.json")).components.schemas;
+  if (schemas) return schemas;
+  const document = await get<{ components: { schemas: Record<string, Schema> }; paths: Paths }>("openapi.json");
+  learnOperations(document.paths);
+  schemas = document.components.schemas;
   return schemas;
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren, ComponentType } from "preact";
 import { useContext, useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { consequences } from "./destructive";
 import type { Field, Option, Parsed, Texts } from "./fields";
 import { ClusterContext, may, type Right } from "./model";
 import { Alert, Message } from "./widgets";
@@ -32,6 +33,10 @@ export interface Prompt<F extends Fields = Fields> {
   title: string;
   verb: string;
   danger?: boolean;
+  /** The operationId that it submits. The dialog says what that destroys, and how to undo it. */
+  operation?: string;
+  /** Replaces the general way to undo the operation. */
+  undo?: string;
   text?: ComponentChildren;
   fields?: F;
   /** Shown beside the fields, and follows them. */
@@ -223,6 +228,7 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
   const [state, setState] = useState<{ busy?: boolean; error?: string; errors?: Texts; done?: Outcome }>({});
   const [progress, setProgress] = useState<Progress>();
   const form = useRef<HTMLFormElement>(null);
+  const cluster = useContext(ClusterContext);
   const inputs = visible(prompt.fields ?? {}, typed);
   // In a tall dialog the refusal would be out of sight.
   useEffect(() => {
@@ -273,6 +279,8 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
     );
   return (
     <form ref={form} onSubmit={onSubmit}>
+      {prompt.danger && cluster && <p class="muted">Cluster {cluster.name}</p>}
+      {prompt.operation && <p>{consequences(prompt.operation, prompt.undo)}</p>}
       {typeof prompt.text === "string" ? (
         <p>
           <Message text={prompt.text} />

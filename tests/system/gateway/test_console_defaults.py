@@ -43,6 +43,7 @@ def test_the_defaults_suit_three_secured_servers(make_cluster: Callable[..., Dev
         api.wait(api.post("/devices", sds_id=sds["id"], pool_id=pool["id"], path=str(disk)))
     wait_until("the pool", 60, lambda: api.get(f"/pools/{pool['id']}")["state"] == "healthy")
     assert pool["spare_percent"] == 34
+    assert (pool["undelete_retention_seconds"], pool["undelete_purgeable"]) == (86400, True)
     assert [each for alert in api.all("/alerts", key="POOL_SPARE_LOW") for each in alert["reasons"]
             if each["object_id"] == pool["id"]] == []
     assert (pool["rebuild"]["share_percent"], pool["rebalance"]["share_percent"]) == (15, 5)

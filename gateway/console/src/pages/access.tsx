@@ -63,7 +63,8 @@ const deleteUser = (cluster: Cluster, { id, name, directory_id }: v1.User) =>
     title: `Delete ${name}?`,
     verb: "Delete",
     danger: true,
-    text: `This ends all sessions of the user.${directory_id ? " The directory may admit them again." : ""}`,
+    operation: "deleteUser",
+    text: directory_id ? "The directory may admit them again." : undefined,
     fields: { own: field.onlyIf(name === cluster.session.name, ownAccount(name)) },
     submit: () => del(pathOf(USER, id)),
   });
@@ -112,6 +113,7 @@ const removeSyslog = ({ id, address }: v1.SyslogServer) =>
     title: `Stop forwarding to ${address}?`,
     verb: "Remove",
     danger: true,
+    operation: "deleteSyslogServer",
     submit: () => del(pathOf(SYSLOG_SERVER, id)),
   });
 

@@ -132,6 +132,7 @@ const wipe = (disk: v1.Disk) =>
     title: `Wipe ${nameOfDisk(disk)}?`,
     verb: "Wipe",
     danger: true,
+    operation: "wipeDisk",
     text: `${describe(disk)}. Its contents are destroyed: ${disk.use}.`,
     fields: { confirmation: field.confirmation("disk", disk.name) },
     submit: () => post(`disks/${disk.id}/actions/wipe`),

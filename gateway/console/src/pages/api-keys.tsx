@@ -40,7 +40,7 @@ const remove = ({ id, name }: v1.ApiKey) =>
     title: `Delete API key ${name}?`,
     verb: "Delete",
     danger: true,
-    text: "Programs that use it lose access at once.",
+    operation: "deleteApiKey",
     submit: () => del(pathOf(API_KEY, id)),
   });
 

@@ -67,7 +67,7 @@ function Target({ cluster, target }: { cluster: Cluster; target: v1.BackupTarget
     action("Verify", "frontend", () => verify(target)),
     target.reclaimable_bytes > 0 && action("Prune", "administer", () => prune(target)),
     action("Edit", "administer", () => settings(BACKUP_TARGET, target.id, { title: `Edit ${target.name}` })),
-    action("Remove", "administer", () => remove(BACKUP_TARGET, target, "The repository and its backups stay.")),
+    action("Remove", "administer", () => remove(BACKUP_TARGET, target)),
   ];
   return (
     <Item

@@ -44,6 +44,7 @@ const giveUpSsd = (failure: CacheFailure) =>
     title: `Give up the SSD ${failure.cache.path}?`,
     verb: "Give up",
     danger: true,
+    operation: "removeLostCache",
     text: `The SSD had the newest data of ${namesOf(failure.devices)}. This removes those devices and the cache, and
       adds the same devices again, empty. Their data is rebuilt from the other replicas.
       Add a new cache afterwards.`,

@@ -54,7 +54,8 @@ const removeCache = ({ id, path }: v1.Cache) =>
     title: `Remove the cache ${path}?`,
     verb: "Remove",
     danger: true,
-    text: "Dirty data is written to the devices first. Keep the SSD in place until the cache has left this page.",
+    operation: "deleteCache",
+    text: "Keep the SSD in place until the cache has left this page.",
     fields: {
       force: field.checkbox("Do not wait for devices that are down", {
         hint: "They may be unable to open afterwards.",

@@ -39,7 +39,7 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: v1.Sdc }) {
   const actions = [
     action("Rename", "operatorFrontend", () => rename(SDC, sdc)),
     settingsAction(SDC, "operatorFrontend", sdc),
-    action("Remove", "operatorFrontend", () => remove(SDC, sdc, "The client loses its access to the cluster."), {
+    action("Remove", "operatorFrontend", () => remove(SDC, sdc), {
       blocked: mappings.length ? "Unmap its volumes first" : undefined,
     }),
   ];

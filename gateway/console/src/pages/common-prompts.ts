@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 import { del } from "../api";
 import { act, editor, pathOf, type Resource } from "../attributes";
+import { deletionOf } from "../destructive";
 import * as field from "../fields";
 import { prompt, type Outcome } from "../forms";
 import { isSnapshot, poolLabel, type Cluster, type Id, type Named } from "../model";
@@ -12,8 +13,12 @@ export const confirm = (title: string, verb: string, text: string, submit: () =>
 export const rename = (resource: Resource, { id, name }: Named) =>
   editor(resource, id, ["name"], { title: `Rename ${name}`, verb: "Rename", current: { name } });
 
-export const remove = (resource: Resource, { id, name }: Named, text: string) =>
-  confirm(`Remove ${name}?`, "Remove", text, () => del(pathOf(resource, id)), true);
+/** Confirms an operation that destroys something. `text` adds to what the API says about it. */
+export const destroy = (title: string, verb: string, operation: string, submit: () => Promise<Outcome>, text = "") =>
+  prompt({ title, verb, operation, text: text || undefined, danger: true, submit });
+
+export const remove = (resource: Resource, { id, name }: Named, text?: string) =>
+  destroy(`Remove ${name}?`, "Remove", deletionOf(resource.plural), () => del(pathOf(resource, id)), text);
 
 /** Of something that holds replicas. The MDM refuses to remove the last current one either way. */
 export const drain = (resource: Resource, noun: string, { id, name }: Named) =>
@@ -21,7 +26,7 @@ export const drain = (resource: Resource, noun: string, { id, name }: Named) =>
     title: `Remove ${noun} ${name}?`,
     verb: "Remove",
     danger: true,
-    text: "Its data first moves to the other devices, online. A removed device can only be added again empty.",
+    operation: deletionOf(resource.plural),
     fields: {
       force: field.checkbox("Remove it at once", { hint: "Its data has a replica less until it is rebuilt." }),
       confirmation: field.confirmation(noun, name),

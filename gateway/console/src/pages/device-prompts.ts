@@ -100,6 +100,7 @@ const replacement = (cluster: Cluster, old: v1.Device, free: v1.Disk[]) =>
     title: `Replace ${old.name}`,
     verb: "Replace",
     danger: true,
+    operation: "replaceDevice",
     text: `The disk is ${old.path} in ${nameOf(cluster, old.sds_id)}${old.serial ? `, serial ${old.serial}` : ""}.
       Insert the new one first. It is formatted and added to ${nameOf(cluster, old.pool_id)}; the old one is removed.`,
     fields: {

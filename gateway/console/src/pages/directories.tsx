@@ -116,9 +116,7 @@ function Directory({ directory }: { directory: v1.Directory }) {
   const actions = [
     action("Test", "users", () => test(directory)),
     action("Edit", "secure", () => edit(directory)),
-    action("Remove", "secure", () =>
-      remove(DIRECTORY, directory, "This revokes its grants and ends its users' sessions."),
-    ),
+    action("Remove", "secure", () => remove(DIRECTORY, directory)),
   ];
   return (
     <Item

@@ -60,7 +60,8 @@ const removeHost = ({ id, name, initiators }: v1.HostGroup) =>
     title: `Remove a host from ${name}?`,
     verb: "Remove host",
     danger: true,
-    text: "Its I/O to all volumes of the group will fail immediately. Log it out first.",
+    operation: "removeHostGroupHosts",
+    text: "Log it out first.",
     fields: {
       host: field.pick(
         "Host",

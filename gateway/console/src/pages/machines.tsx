@@ -81,6 +81,7 @@ async function replace(cluster: Cluster, old: v1.Server) {
     title: `Replace ${old.name}`,
     verb: "Replace",
     danger: true,
+    operation: "replaceServer",
     text: `First accept the new server, or start the same
       daemons on it${hasMdm(old) ? ", its MDM on the same ports" : ""}. The new disks are
       formatted, and ${old.name} is removed from the cluster.`,

@@ -9,7 +9,7 @@ import { isReadOnly, mappingsOf, nameOf, type Cluster } from "../model";
 import { MAPPING } from "../resources";
 import type * as v1 from "../v1";
 import { Item } from "../widgets";
-import { confirm } from "./common-prompts";
+import { destroy } from "./common-prompts";
 
 const ACCESS: field.Option<boolean>[] = [
   [false, "Writable"],
@@ -51,12 +51,12 @@ const limits = (cluster: Cluster, mapping: v1.Mapping) =>
   });
 
 const unmap = (cluster: Cluster, { id, volume_id: volume, sdc_id: sdc }: v1.Mapping) =>
-  confirm(
+  destroy(
     `Unmap ${nameOf(cluster, volume)} from ${nameOf(cluster, sdc)}?`,
     "Unmap",
-    "The client's I/O to this volume will fail immediately. Unmount it first.",
+    "deleteMapping",
     () => del(pathOf(MAPPING, id)),
-    true,
+    "Unmount it first.",
   );
 
 function describe(mapping: v1.Mapping) {

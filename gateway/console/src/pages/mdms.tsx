@@ -34,6 +34,7 @@ const removeMdm = ({ id, name }: v1.Mdm) =>
     title: `Remove ${name}?`,
     verb: "Remove",
     danger: true,
+    operation: "deleteMdm",
     text: "Keep it running until it has left this page. Two MDMs tolerate no failure, and four only one.",
     fields: { confirmation: field.confirmation("MDM", name) },
     submit: () => del(pathOf(MDM, id)),

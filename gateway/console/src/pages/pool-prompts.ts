@@ -64,6 +64,9 @@ export const create = (cluster: Cluster) =>
       protection_domain_id: domainChoice(cluster),
       spare_percent: { field: spareField(cluster) },
       min_write_replicas: writeMinimum(),
+      undelete_purgeable: hasFeature(cluster, "operators")
+        ? { initial: true, label: "Keep deleted data for a day", hint: "It counts as free, and gives way by itself." }
+        : { wrap: (input) => field.onlyIf(false, input) },
       share_policies: hasFeature(cluster, "shares")
         ? { initial: true }
         : { wrap: (input) => field.onlyIf(false, input) },
@@ -76,7 +79,18 @@ export const create = (cluster: Cluster) =>
     },
   });
 
-export const settings = (pool: v1.Pool) => attributes.settings(POOL, pool.id, { title: `Settings of ${pool.name}` });
+/** To the API, a new retention alone is a promise. The form shows both settings, so it sends both. */
+export const settings = (pool: v1.Pool) =>
+  attributes.settings(POOL, pool.id, {
+    title: `Settings of ${pool.name}`,
+    styles: { undelete_purgeable: { hint: "Deleted data counts as free, and gives way when its space is needed." } },
+    send: (body, { undelete_purgeable }) =>
+      attributes.update(
+        POOL,
+        pool.id,
+        "undelete_retention_seconds" in body && undelete_purgeable ? { ...body, undelete_purgeable } : body,
+      ),
+  });
 
 export const thresholds = (pool: v1.Pool) =>
   edit(pool, DIALOGS.thresholds, { title: `Capacity alerts of ${pool.name}` });

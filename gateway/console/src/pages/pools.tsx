@@ -12,7 +12,7 @@ import { POOL } from "../resources";
 import { badge, diskTime, factsOf, figure, ioColumns, localReads, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Card, Facts, Link, Usage } from "../widgets";
-import { confirm, MEDIA, remove, rename } from "./common-prompts";
+import { MEDIA, confirm, destroy, remove, rename } from "./common-prompts";
 import { DataMovement } from "./movement";
 import { describePolicy, policyAction } from "./policies";
 import { estimate } from "./pool-estimate";
@@ -109,12 +109,12 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
     );
   const scrub = useGet<v1.Scrub>(`scrubs/${pool.id}`).data;
   const acknowledge = () =>
-    confirm(
+    destroy(
       `Discard the outvoted blocks of ${pool.name}?`,
       "Discard",
-      "They are the versions that a scrub has replaced. Afterwards, ashlar scrub recover cannot bring them back.",
+      "acknowledgeScrub",
       () => post(`scrubs/${pool.id}/actions/acknowledge`),
-      true,
+      "Afterwards, ashlar scrub recover cannot bring them back.",
     );
   const waiting = pool.pg_goal_waiting;
   const diskTimes = [
@@ -133,7 +133,8 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
           "Local reads": localReads(cluster, pool.id),
           "Rebuild grace period": exactDuration(pool.rebuild_grace_ms / 1000),
           "Deleted volumes": pool.undelete_retention_seconds
-            ? `Kept for ${exactDuration(pool.undelete_retention_seconds)}`
+            ? `Kept for ${exactDuration(pool.undelete_retention_seconds)}` +
+              (pool.undelete_purgeable ? " if there is room" : "")
             : "Not kept",
           Overprovisioning: `Up to ${pool.overprovision} times`,
           "Default class": pool.default_class_id && nameOf(cluster, pool.default_class_id),
@@ -232,6 +233,7 @@ function Details({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
             Spare: amount(pool.spare_bytes),
             "Spare spent": !!pool.spare_spent_bytes && bytes(pool.spare_spent_bytes),
             Provisioned: amount(pool.provisioned_bytes),
+            "Free, but purgeable": !!pool.purgeable_bytes && bytes(pool.purgeable_bytes),
             "Held by deleted data": amount(pool.reclaimable_bytes),
             "Degraded PGs": pool.degraded_pgs !== null && count(pool.degraded_pgs),
             "Unavailable PGs": pool.failed_pgs !== null && count(pool.failed_pgs),

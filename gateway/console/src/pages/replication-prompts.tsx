@@ -203,6 +203,7 @@ export const promote = (cluster: Cluster, group: Group, points: v1.RecoveryPoint
     title: `Promote ${group.name}?`,
     verb: "Promote",
     danger: true,
+    operation: "promoteReplicationGroup",
     text: `Only for a disaster: writes at ${peerName(cluster, group)} after the recovery point are lost.
       If that cluster works, fail over there instead.`,
     fields: { point: pointChoice(points), confirmation: field.confirmation("group", group.name) },
@@ -215,7 +216,7 @@ export function failback(cluster: Cluster, group: Group, publications: v1.Target
     title: `Make ${group.name} a target of ${peerName(cluster, group)}?`,
     verb: "Fail back",
     danger: true,
-    text: "The volumes here are replaced by the peer's. Their present contents are kept as snapshots.",
+    operation: "failBackReplicationGroup",
     fields: { unmap: writers.field, confirmation: field.confirmation("group", group.name) },
     submit: ({ unmap }) => writers.send(unmap, () => send(group, "failback", { force: true })),
   });
@@ -235,6 +236,7 @@ export const endTest = (cluster: Cluster, group: Group) =>
     title: `End the test of ${group.name}?`,
     verb: "End test",
     danger: true,
+    operation: "endReplicationTest",
     text: `This deletes ${listed(group.test_volume_ids.map((id) => nameOf(cluster, id)))}.`,
     fields: {
       force: field.onlyIf(
@@ -250,7 +252,8 @@ export const remove = (cluster: Cluster, group: Group) =>
     title: `Delete ${group.name}?`,
     verb: "Delete",
     danger: true,
-    text: `Replication stops and the volumes stay. Delete the group at ${peerName(cluster, group)} too.`,
+    operation: "deleteReplicationGroup",
+    text: `Delete the group at ${peerName(cluster, group)} too.`,
     fields: { confirmation: field.confirmation("group", group.name) },
     submit: () => del(pathOf(GROUP, group.id)),
   });

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: MIT
-import { del, post } from "../api";
-import { act, creation, editor, pathOf, settings, update, type Style, type Styles } from "../attributes";
+import { post } from "../api";
+import { act, creation, editor, settings, update, type Style, type Styles } from "../attributes";
 import * as field from "../fields";
 import { capitalize, dateTime, listed, plural, WEEKDAYS } from "../format";
 import { prompt } from "../forms";
 import { isSnapshot, isTenant, mappingsOf, nowMs, type Cluster } from "../model";
 import { SNAPSHOT_POLICY, VOLUME } from "../resources";
 import type * as v1 from "../v1";
-import { confirm, volumePicker } from "./common-prompts";
+import { confirm, remove, volumePicker } from "./common-prompts";
 import { retention } from "./volume-prompts";
 
 const NAMED_INTERVALS: field.Texts = { hourly: "1h", daily: "1d", weekly: "1w" };
@@ -85,8 +85,10 @@ export const revert = (cluster: Cluster, volume: v1.Volume, source: v1.Volume) =
     title: `Revert ${volume.name}?`,
     verb: "Revert",
     danger: true,
+    operation: "revertVolume",
+    undo: retention(cluster, volume),
     text: `Its current data will be replaced by that of ${source.name}, created
-      ${dateTime(source.created_unix_s * 1000)}. ${retention(cluster, volume).replace(/^It /, "The current data ")}`,
+      ${dateTime(source.created_unix_s * 1000)}.`,
     fields: { confirmation: field.confirmation("volume", volume.name) },
     submit: () => act(VOLUME, volume.id, "revert", { source_id: source.id }),
   });
@@ -97,7 +99,9 @@ export function removeGroup(cluster: Cluster, volume: v1.Volume, members: v1.Vol
     title: `Delete ${plural(members.length, members.every(isSnapshot) ? "snapshot" : "volume")}?`,
     verb: "Delete group",
     danger: true,
-    text: `This deletes ${listed(names, 10)}. ${retention(cluster, volume)}`,
+    operation: "deleteConsistencyGroup",
+    undo: retention(cluster, volume),
+    text: `This deletes ${listed(names, 10)}.`,
     fields: { confirmation: field.text(`Type ${volume.name} to confirm`, {}, field.matches(volume.name)) },
     submit: () => post("volumes/actions/delete-group", { consistency_group_id: volume.consistency_group_id }),
   });
@@ -202,14 +206,8 @@ export function pausePolicy({ id, name, paused }: v1.SnapshotPolicy) {
   return confirm(`${verb} ${name}?`, verb, text, () => update(SNAPSHOT_POLICY, id, { paused: !paused }));
 }
 
-export const removePolicy = ({ id, name }: v1.SnapshotPolicy) =>
-  confirm(
-    `Remove ${name}?`,
-    "Remove",
-    "Only a policy without volumes can be removed.",
-    () => del(pathOf(SNAPSHOT_POLICY, id)),
-    true,
-  );
+export const removePolicy = (policy: v1.SnapshotPolicy) =>
+  remove(SNAPSHOT_POLICY, policy, "Only a policy without volumes can be removed.");
 
 export const joinPolicy = (cluster: Cluster, volume: v1.Volume) =>
   prompt({

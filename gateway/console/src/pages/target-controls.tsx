@@ -69,7 +69,8 @@ export async function clearReservations({ id: volume, name }: Named) {
     title: `Clear reservations of ${name}?`,
     verb: "Clear",
     danger: true,
-    text: "Cluster software fences its nodes with reservations. Stop it first, or choose a host that is gone.",
+    operation: "clearTargetReservations",
+    text: "Stop that software first, or choose a host that is gone.",
     fields: {
       initiator: field.choice("Of", [["", "All hosts"], ...holders.map((name): field.Option<string> => [name, name])]),
       confirmation: field.confirmation("volume", name),

@@ -63,7 +63,8 @@ const unpublish = (cluster: Cluster, { volume_id, initiators }: v1.Target) =>
     title: `Unpublish ${nameOf(cluster, volume_id)}?`,
     verb: "Unpublish",
     danger: true,
-    text: "The host's I/O to this volume will fail immediately. Log it out first.",
+    operation: "deleteTarget",
+    text: "Log them out first.",
     fields: {
       only: field.onlyIf(
         initiators.length > 0,

@@ -85,7 +85,7 @@ const deleteToken = ({ id, short_id }: v1.JoinToken) =>
     title: `Delete token ${short_id}?`,
     verb: "Delete",
     danger: true,
-    text: "Nodes that have enrolled with it keep their credentials.",
+    operation: "deleteJoinToken",
     submit: () => del(pathOf(JOIN_TOKEN, id)),
   });
 
@@ -94,7 +94,7 @@ const revoke = ({ id, name }: v1.Credential) =>
     title: `Revoke ${name}?`,
     verb: "Revoke",
     danger: true,
-    text: "It loses access to the cluster at once, and needs a new join token to return.",
+    operation: "revokeCredential",
     fields: { confirmation: field.confirmation("holder's", name) },
     submit: () => post(`credentials/${id}/actions/revoke`),
   });

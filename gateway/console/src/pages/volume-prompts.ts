@@ -11,9 +11,10 @@ import { confirm, poolOptions } from "./common-prompts";
 
 /** What becomes of data that is deleted or replaced. */
 export function retention(cluster: Cluster, volume: v1.Volume) {
-  const seconds = byId(cluster.pools, volume.pool_id)?.undelete_retention_seconds;
-  return seconds
-    ? `It can be restored from Deleted volumes for ${exactDuration(seconds)}.`
+  const pool = byId(cluster.pools, volume.pool_id);
+  const condition = pool?.undelete_purgeable ? ", as long as the pool has room" : "";
+  return pool?.undelete_retention_seconds
+    ? `It can be restored from Deleted volumes for ${exactDuration(pool.undelete_retention_seconds)}${condition}.`
     : "This cannot be undone, because the pool does not keep deleted volumes.";
 }
 
@@ -68,7 +69,8 @@ export const remove = (cluster: Cluster, volume: v1.Volume) =>
     title: `Delete ${volume.name}?`,
     verb: "Delete",
     danger: true,
-    text: retention(cluster, volume),
+    operation: "deleteVolume",
+    undo: retention(cluster, volume),
     fields: {
       mode: field.onlyIf(
         cluster.volumes.some((each) => each.vtree_id === volume.vtree_id && each !== volume),
@@ -83,7 +85,9 @@ export const undelete = (volume: v1.DeletedVolume) =>
   prompt({
     title: `Restore ${volume.name}`,
     verb: "Restore",
-    text: "It returns without its mappings.",
+    text: volume.contents_of_id
+      ? "It returns as a snapshot. Revert the volume to it to get the former data back."
+      : "It returns without its mappings.",
     fields: { name: field.name("Name", { current: volume.name }) },
     submit: (_, changed) => post(`deleted-volumes/${volume.id}/actions/undelete`, changed),
   });
@@ -93,7 +97,7 @@ export const purge = (volume: v1.DeletedVolume) =>
     title: `Purge ${volume.name}?`,
     verb: "Purge",
     danger: true,
-    text: "Its capacity is freed. This cannot be undone.",
+    operation: "purgeDeletedVolume",
     fields: { confirmation: field.confirmation("volume", volume.name) },
     submit: () => del(`deleted-volumes/${volume.id}`),
   });

@@ -162,6 +162,7 @@ function Deleted({ cluster }: { cluster: Cluster }) {
     link("Pool", cluster, "pools", (volume) => volume.pool_id),
     numeric("Size", (volume) => volume.size_bytes, bytes),
     numeric("Kept until", (volume) => volume.retained_until_unix_s * 1000, dateTime),
+    { title: "Kept", value: (volume) => (volume.purgeable ? "If there is room" : "Promised") },
     controls(
       (volume) => volume.name,
       (volume) => [

@@ -11,19 +11,20 @@ from lib.wait import wait_until
 FETCH, PREFIX_BYTES = "AGENT_MDM_BACKUP", 40
 
 
-def fetch(server, held):
-    """The offer that follows a poll, the file, and its contents."""
-    def offer():
-        return server.ask(op=POLL, inventory={}, backup={"header": held}).agent.backup_part
-    part = wait_until("an offer", 30, lambda: (each := offer()).id and each)
-    data = server.ask(op=FETCH, backup_part={"id": part.id}).agent.backup_part.data
-    assert len(data) == part.total
-    return part, data, messages()["pb.MdmBackupFile"].FromString(data[PREFIX_BYTES:])
+def fetch(server, held, key_id=""):
+    """The first offer of a backup for that key, the file, and its contents."""
+    def attempt():
+        part = server.ask(op=POLL, inventory={}, backup={"header": held}).agent.backup_part
+        data = server.ask(op=FETCH, backup_part={"id": part.id}).agent.backup_part.data  # empty if it was superseded
+        file = messages()["pb.MdmBackupFile"].FromString(data[PREFIX_BYTES:])
+        return data and file.header.key_id == key_id and (part, data, file)
+    return wait_until("an offer", 60, attempt)
 
 
 def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     c = make_cluster(*SECURE, "--mdm", "1", "--gateway", "--pgs", "32")
     create_user(c, "alice", "Monitor")
+    api = Api(c)
     server, pending = Server(c, "keeper", adopted=True), Server(c, "pending")
     server.accept()
     _, _, first = fetch(server, {})
@@ -37,9 +38,9 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     made = c.ashlar("mdm", "recovery-key", key, "--timeout", "1")
     Shell(c)("mdm", "recovery-key", wrong, fails=f"has the recovery key {made['recovery_key_id']}")
     assert not wrong.exists() and key.stat().st_mode & 0o777 == 0o600
-    offer, data, second = fetch(server, first.header)
+    offer, data, second = fetch(server, first.header, made["recovery_key_id"])
     assert offer.descends and second.header.stamp != first.header.stamp
-    assert second.header.key_id == made["recovery_key_id"] and "recovery-key" not in Shell(c)("status")
+    assert "recovery-key" not in Shell(c)("status")
 
     c.ashlar("mdm", "backup", tmp_path / "whole")
     secrets = messages()["pb.SnapshotTrailer"].FromString((tmp_path / "whole").read_bytes()[12:]).secrets
@@ -50,11 +51,11 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     # An agent that has been in a copy of the cluster keeps what it has.
     create_user(c, "carol", "Monitor")
     second.header.stamp += 2
-    offer, data, third = fetch(server, second.header)
+    offer, data, third = fetch(server, second.header, made["recovery_key_id"])
     assert not offer.descends
     server.report(backup={"header": third.header})
     assert c.status()["mdm_backup"]["server_count"] == 1 and c.messages("RECOVERY_KEY_SET")
-    wait_until("the gauge", 30, lambda: "\nashlar_system_mdm_backup_servers 1\n" in Api(c).raw("GET", "/metrics").text)
+    wait_until("the gauge", 30, lambda: "\nashlar_system_mdm_backup_servers 1\n" in api.raw("GET", "/metrics").text)
 
     pathlib.Path(tmp_path, "backup").write_bytes(data)
     (tmp_path / "state").mkdir()

@@ -53,6 +53,7 @@ static const struct policy {
 	[ABSENCE_PROTECTED_MAINTENANCE] = {false,
 					   {{HAZARD_LAST_REPLICA, BY_FORCE},
 					    {HAZARD_SILENT, NEVER},
+					    {HAZARD_WRITE_MINIMUM, NEVER},
 					    {HAZARD_DAMAGED, BY_FORCE}}},
 	[ABSENCE_MANUAL_EVICTION] = {true,
 				     {{HAZARD_SHARD_MARGIN, NEVER},
@@ -231,7 +232,10 @@ static void assess_row(struct assessment *x, const Pb__Pool *pool, const struct 
 	rest = &by_fate[by_fate[STAYS].count ? STAYS : LEAVING];
 	risk->last += !rest->count;
 	risk->silent += !rest->heard;
-	if (rest->count && ash_pool_write_minimum(pool) > 1)
+	/* Protected maintenance keeps a current replica until another has taken its place. */
+	if (rest->count && ash_pool_write_minimum(pool) > 1 &&
+	    (x->a->action != ABSENCE_PROTECTED_MAINTENANCE ||
+	     by_fate[STAYS].count >= ash_pool_write_minimum(pool)))
 		assess_minimum(risk, pool, &by_fate[STAYS]);
 	if (by_fate[TAKEN].sound && rest->failing && !rest->sound) {
 		risk->failing++;

@@ -405,7 +405,7 @@ static void each_action_meets_each_hazard(void **state)
 		{at_the_minimum, "WW WW. WG . W . . .."},
 		{minimum_needs_a_silent_sds, "SS SSS SS . S . . .."},
 		{minimum_before_the_third_replica, "WW WW. WW . W . . .."},
-		{writes_wait_for_its_resync, ".. WW. .U . W . . .."},
+		{writes_wait_for_its_resync, ".. WWW .U . W . . .."},
 		{no_further_unit, ".. ... .U . . . . .."},
 		{nearly_full, ".. ... .N . H . . .."},
 		{sealed, ".. ... .. . . . . .."},
@@ -490,6 +490,21 @@ static void a_worn_replica_stays_while_the_minimum_needs_it(void **state)
 	desk_pass(&s.d, 3000);
 	assert_int_equal(mdm_row_in_sync(r), 1);
 	desk_close(&s.d);
+}
+
+/* The log applies the command after the failure that makes writes wait. */
+static void maintenance_keeps_the_resync_that_writes_wait_for(void **state)
+{
+	for (enum action action = MAINTENANCE; action <= FORCED_MAINTENANCE; action++) {
+		struct order o;
+
+		writes_wait_for_its_resync();
+		order_init(&o, action, a);
+		assert_int_equal(run(&s.d.c, &o.cmd), 0);
+		pass(10000);
+		assert_int_equal(in_state(&s.d, 2), GROUPS);
+		desk_close(&s.d);
+	}
 }
 
 static void the_minimum_needs_its_feature(void **state)
@@ -597,6 +612,7 @@ int main(void)
 		cmocka_unit_test(two_forced_removals_leave_a_good_replica),
 		cmocka_unit_test(maintenance_keeps_the_minimum_after_another_failure),
 		cmocka_unit_test(a_worn_replica_stays_while_the_minimum_needs_it),
+		cmocka_unit_test(maintenance_keeps_the_resync_that_writes_wait_for),
 		cmocka_unit_test(the_minimum_needs_its_feature),
 		cmocka_unit_test(each_pair_of_actions_is_judged_together),
 		cmocka_unit_test(a_refused_absence_in_flight_blocks_nothing),

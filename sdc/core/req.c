@@ -326,8 +326,10 @@ uint64_t sdc_vol_stalled_ms(const struct sdc_vol *vol)
 	for (const struct sdc_req *r = vol->sdc->req; r < vol->sdc->req + vol->sdc->reqs; r++) {
 		if (r->state == REQ_FREE || r->state == REQ_HELD || r->vol != vol)
 			continue;
-		since = MIN(since,
-			    MAX(r->started_ns, destination(r) ? destination(r)->served_ns : 0));
+		if (destination(r) && !sdc_req_awaits_minimum(r))
+			since = MIN(since, MAX(r->started_ns, destination(r)->served_ns));
+		else
+			since = MIN(since, r->started_ns);
 	}
 	return (now - since) / MS;
 }

@@ -105,7 +105,8 @@ void sdc_abort(struct sdc_vol *vol);
 void sdc_close(struct sdc_vol *vol, void (*done)(void *arg), void *arg);
 void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info);
 /*
- * The longest time for which a request of @vol has waited while its SDS completed no other request.
+ * The longest time for which a request of @vol has waited while its SDS completed no other request,
+ * or for the write minimum.
  * Unlike the age of an I/O, it stays low under any load. Below one second it is an upper bound.
  */
 uint64_t sdc_vol_stalled_ms(const struct sdc_vol *vol);

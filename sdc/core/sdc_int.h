@@ -433,6 +433,8 @@ void sdc_detour_down(struct sdc_peer *via);
 
 /* route.c */
 struct ash_row *sdc_route_row(const struct sdc_vol *vol, uint64_t offset, uint32_t *ret_pg);
+/* Whether it is a change, and its PG is below the write minimum. */
+bool sdc_req_awaits_minimum(const struct sdc_req *req);
 /* Peer of the row's primary; NULL: nobody serves, or its address is unknown. */
 struct sdc_peer *sdc_route_primary(struct sdc *sdc, const struct ash_row *row);
 struct sdc_peer *sdc_route_replica(struct sdc *sdc, const struct ash_row *row, unsigned index);

@@ -138,7 +138,7 @@ void sdc_vol_die(struct sdc_vol *vol, int status, const char *why)
 
 /* ------------------------------------------------------------ I/O that waits */
 
-static bool is_below_minimum(const struct sdc_req *req)
+bool sdc_req_awaits_minimum(const struct sdc_req *req)
 {
 	const struct ash_row *row = sdc_route_row(req->vol, req->offset, NULL);
 	unsigned current = 0;
@@ -146,7 +146,7 @@ static bool is_below_minimum(const struct sdc_req *req)
 	for (unsigned i = 0; row && i < row->replicas; i++)
 		current += row->replica[i].state == ASH_REPLICA_IN_SYNC ||
 			   row->replica[i].returned == ASH_RETURN_PROMOTABLE;
-	return current && current < req->vol->pool->write_minimum;
+	return req->write_like && current && current < req->vol->pool->write_minimum;
 }
 
 static const char *why_waiting(const struct sdc_vol *vol, const struct sdc_io *io,
@@ -162,7 +162,7 @@ static const char *why_waiting(const struct sdc_vol *vol, const struct sdc_io *i
 		    (r->io && r->io != io && r->op != ASH_OP_LIST_USED))
 			continue;
 		*ret_sds = r->peer ? r->peer->sds : 0;
-		if (r->write_like && is_below_minimum(r))
+		if (sdc_req_awaits_minimum(r))
 			return "its PG is below the pool's write minimum; see `ashlar status`";
 		switch (r->state) {
 		case REQ_PARKED:

@@ -41,6 +41,7 @@ void kernel_say(const char *fmt, ...)
 {
 	va_list ap;
 
+	km_count.waits_logged += strstr(fmt, "event=io_waits") != NULL;
 	/* The kernel's own formats would print a pointer here, which differs between runs. */
 	if (strstr(fmt, "%pI") || strstr(fmt, "%*pE")) {
 		sim_trace(&km_world, "log: %.*s", (int)strcspn(fmt, "%"), fmt);

@@ -104,6 +104,7 @@ struct km_counters {
 	KM_NEAREST_COUNTERS(KM_COUNTER_FIELD)
 	KM_TLS_COUNTERS(KM_COUNTER_FIELD)
 	KM_RANGE_COUNTERS(KM_COUNTER_FIELD)
+	uint64_t waits_logged;
 #undef KM_COUNTER_FIELD
 };
 
@@ -137,7 +138,8 @@ struct km_plan {
 	unsigned volumes, workers, networks;
 	unsigned latency_ms; /* that no request may exceed; 0: any */
 	bool rdma;
-	bool stuck; /* servers do not answer for the first volume */
+	bool stuck;	    /* servers do not answer for the first volume */
+	bool below_minimum; /* they park its changes for a second, and then answer RETRY */
 	bool write_back;
 	bool exclusive;	    /* the agent reports exclusive mappings */
 	uint8_t refused_op; /* servers fail it; 0: none */
@@ -383,6 +385,7 @@ enum km_scenario {
 	KM_BAD_LINK,  /* a lossy and a slow network under a heavy load */
 	KM_RANGES,    /* all faults, with long discards */
 	KM_COMMITS,   /* the requests that each commit causes */
+	KM_MINIMUM,   /* one volume is below its pool's write minimum */
 };
 
 struct km_outcome {

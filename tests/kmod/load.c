@@ -210,7 +210,7 @@ static struct io *new_io(unsigned volume)
 	memset(io, 0, offsetof(struct io, page));
 	_Static_assert(offsetof(struct io, req) == sizeof(struct request), "follows at once");
 	io->volume = volume;
-	io->stuck = km_plan.stuck && volume == 0;
+	io->stuck = (km_plan.stuck || km_plan.below_minimum) && volume == 0;
 	volumes[volume].in_flight++;
 	return io;
 }
@@ -239,7 +239,7 @@ static void submit(unsigned volume, bool last)
 	struct io *io = new_io(volume);
 
 	/* Writes to the same few places would only wait for each other. */
-	io->rq.op = io->stuck ? REQ_OP_READ : draw_op();
+	io->rq.op = io->stuck && km_plan.stuck ? REQ_OP_READ : draw_op();
 	if (io->rq.op != REQ_OP_FLUSH)
 		draw_place(km_dev[volume], &io->rq);
 	if (io->rq.op == REQ_OP_WRITE && km_chance(200))

@@ -34,7 +34,7 @@ static const char *const canaries[] = {"none",	 "path",    "flush",	"cold",
 				       "newest", "overlap", "overtaken"};
 static const char *const scenarios[] = {"all",	    "flush",   "rack",	   "failover",
 					"stuck",    "nearest", "locality", "encrypted",
-					"bad_link", "ranges",  "commits"};
+					"bad_link", "ranges",  "commits",  "minimum"};
 
 #define COUNT(names) (sizeof(names) / sizeof((names)[0]))
 
@@ -54,7 +54,8 @@ static void usage(FILE *to)
 		"                   encrypted: all faults, while the encryption policy changes;\n"
 		"                   bad_link: a lossy and a slow network under a heavy load;\n"
 		"                   ranges: all faults, with discards of many chunks;\n"
-		"                   commits: counts the flush requests of each commit\n"
+		"                   commits: counts the flush requests of each commit;\n"
+		"                   minimum: writes to one volume wait for a second replica\n"
 		"  --trace          print what happens\n"
 		"  --all-hit        fail if something that should happen never did\n"
 		"  --keep-going     do not stop at the first seed that fails\n"

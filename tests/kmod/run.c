@@ -74,7 +74,9 @@ static void drop_parked(struct km_link *l, void *arg)
 
 void km_come_to_rest(void)
 {
-	km_plan.stuck = false;
+	if (km_plan.below_minimum && !km_count.waits_logged)
+		sim_fail(&km_world, "stall", "writes wait without a line in the log");
+	km_plan.stuck = km_plan.below_minimum = false;
 	km_links_each(drop_parked, NULL);
 	km_load_stop();
 	km_faults_stop();
@@ -138,6 +140,15 @@ static const struct km_plan stuck = {
 	.latency_ms = 1000,
 	.write_back = true,
 	.stuck = true,
+};
+
+static const struct km_plan minimum = {
+	.request_us = 5000,
+	.requests = UINT32_MAX,
+	.volumes = KM_VOLUMES,
+	.latency_ms = 1000,
+	.write_back = true,
+	.below_minimum = true,
 };
 
 static const struct km_plan locality = {
@@ -254,9 +265,9 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 	    struct km_outcome *ret_outcome)
 {
 	static const struct km_plan *const plans[] = {
-		[KM_FLUSH] = &flush,	[KM_RACK] = &rack,	   [KM_FAILOVER] = &failover,
-		[KM_STUCK] = &stuck,	[KM_LOCALITY] = &locality, [KM_BAD_LINK] = &bad_link,
-		[KM_COMMITS] = &commits};
+		[KM_FLUSH] = &flush,	 [KM_RACK] = &rack,	    [KM_FAILOVER] = &failover,
+		[KM_STUCK] = &stuck,	 [KM_LOCALITY] = &locality, [KM_BAD_LINK] = &bad_link,
+		[KM_COMMITS] = &commits, [KM_MINIMUM] = &minimum};
 	static struct sim_event cuts = {.fn = cut_next};
 
 	sim_world_init(&km_world, seed);

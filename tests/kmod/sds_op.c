@@ -301,6 +301,13 @@ static bool is_behind(struct op *op, const struct km_row *r)
 	return true;
 }
 
+static bool waits_for_minimum(const struct op *op)
+{
+	return km_plan.below_minimum && op->volume == 0 &&
+	       (op->h.op == ASH_OP_WRITE || op->h.op == ASH_OP_DISCARD ||
+		op->h.op == ASH_OP_WRITE_ZEROES);
+}
+
 static void begin(struct op *op)
 {
 	const struct km_map *knows = &km_sds[op->sds].knows;
@@ -333,7 +340,7 @@ static void begin(struct op *op)
 	/* It leads no more, and has no lease: it waits for the news. */
 	if (km_map.row[group].gen != knows->row[group].gen)
 		sim_in(&km_world, &op->goes_on, 20 * SIM_MS + km_below(100 * SIM_MS));
-	else if (km_plan.fault_ms && km_chance(5))
+	else if (waits_for_minimum(op) || (km_plan.fault_ms && km_chance(5)))
 		answer_status(op, ASH_ST_RETRY);
 	else
 		execute(op);
@@ -418,6 +425,8 @@ void km_op_new(struct km_link *l, const struct ash_hdr *h, const struct ash_rela
 	}
 	if (km_plan.stuck && op->volume == 0)
 		km_link_end(l)->parked++;
+	else if (waits_for_minimum(op))
+		sim_in(&km_world, &op->goes_on, SIM_S);
 	else if (km_plan.locality)
 		sim_in(&km_world, &op->goes_on, km_locality_read(op->sds, km_group(h->offset)));
 	else

@@ -14,6 +14,7 @@ from lib.gateway import Api
 from lib.load import Load
 from lib.mdm_faults import restore_the_mdm
 from lib.native_api import Native
+from lib.replication import SMALL, group, pair, sync, verify, wait_group, write
 from lib.site import MIB, PIECE, Site
 from lib.wait import wait_until
 
@@ -220,6 +221,40 @@ def test_planned_absences_keep_the_minimum(make_cluster):
     follow_advice(s, s.c.run(*second).stderr)
     s.ashlar(*second)
     s.write()
+
+
+def test_a_rolling_restart_blocks_no_write(make_cluster):
+    s = make_site(make_cluster)
+    s.c.volume("busy", "64MiB")
+    load = Load(s.c, "busy", 1)
+    for sds in ("sds1", "sds2", "sds3"):
+        s.ashlar("sds", "enter-maintenance", sds)
+        s.stop(sds)
+        load.progress(f"without {sds}")
+        s.control("start", sds)
+        s.ashlar("sds", "exit-maintenance", sds)
+        s.c.wait_in_sync()
+    load.end()
+    assert not s.c.messages("WRITES_BLOCKED")
+
+
+@pytest.mark.full
+def test_a_replication_target_waits_and_resumes(make_cluster):
+    main = make_cluster(*SMALL, "--sdr", "1")
+    dr = make_site(make_cluster, "--sdr", "1")
+    pair(main, dr.c)
+    main.ashlar("volume", "create", "a", "--size", "8MiB")
+    main.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", "--volume", "a")
+    sync(main)
+    point = group(dr.c)["point"]
+    dr.stop("sds2", "sds3")
+    write(main, "a", (0, dr.random.randbytes(8 * MIB)))
+    main.ashlar("replication", "sync", "g")
+    wait_group(main, seconds=100, state="stalled", error="`ashlar status` on both clusters")
+    assert dr.c.messages("WRITES_BLOCKED") and group(dr.c)["point"] == point
+    dr.control("start", "sds2")
+    sync(main)
+    assert group(dr.c)["point"] != point and not verify(main)["differing_bytes"]
 
 
 def start_migration(s, *target_options):

@@ -6,6 +6,7 @@ import os
 import pathlib
 import subprocess
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -266,3 +267,63 @@ def test_an_unavailable_pool_stops_only_its_own_volumes(tmp_path: pathlib.Path, 
         assert session.at(1).read(0) == sector("disk1") and session.at(2).send(read, length=512) == iscsi.BUSY
         own.control("start", "sds1", "sds2")
         assert session.read(0) == sector("disk2")
+
+
+@pytest.mark.full
+def test_writes_that_wait_for_the_minimum_stop_no_other_lun(tmp_path: pathlib.Path,
+                                                            request: pytest.FixtureRequest) -> None:
+    own = DevCluster(tmp_path / "cluster", "--targets", "2", "--mdm", "1", "--pgs", "16", "--replicas", "3",
+                     "--device-size", "256MiB")
+    request.addfinalizer(own.down)
+    own.ashlar("pool", "create", "strict", "--pg-count", "16", "--replicas", "3", "--min-write-replicas", "2")
+    for sds in ("sds1", "sds2", "sds3"):
+        (tmp_path / sds).touch()
+        os.truncate(tmp_path / sds, 256 << 20)
+        own.ashlar("device", "add", "--sds", sds, "--pool", "strict", "--path", tmp_path / sds)
+    own.wait_in_sync()
+    disks, spaces = Group(own, "disks"), Group(own, "spaces", "nvme-tcp")
+    for group in (disks, spaces):
+        group.add(1)
+        group.add(2, pool="strict")
+    own.ashlar("volume", "create", "single", "--size", "8MiB", "--pool", "strict")
+    own.ashlar("target", "publish", "single", "--protocol", "nvme-tcp", "--insecure", "--initiator", NQN)
+    own.ashlar("volume", "create", "disk", "--size", "8MiB", "--pool", "strict")
+    own.ashlar("target", "publish", "disk", "--protocol", "iscsi", "--insecure", "--initiator", A)
+
+    def shown(field: str) -> dict[str, str]:
+        return {target["volume"]: target[field] for target in own.ashlar("target", "list")["targets"]}
+    wait_until("the targets", 60, lambda: set(shown("state").values()) == {"served"})
+    before = shown("owner")
+    write = bytes([0x2a, 0, 0, 0, 0, 0, 0, 0, 1, 0])
+    with (disks.session() as session, spaces.controller() as path,
+          nvme.Controller(own.ashlar("target", "show", "single")["urls"][0], NQN) as single,
+          contextlib.closing(iscsi.connect(A, own.ashlar("target", "show", "disk"))) as disk,
+          ThreadPoolExecutor() as hosts, contextlib.ExitStack() as outage):
+        for number in (1, 2):
+            assert session.at(number).write(0, sector("old")) == iscsi.GOOD
+            path.at(number).write(0, sector("old"))
+        own.control("stop", "sds2", "sds3")
+        outage.callback(own.control, "start", "sds2")  # also after a failure, so that the threads end
+        wait_until("the minimum", 30, lambda: own.ashlar("pool", "show", "strict")["write_blocked_pgs"] == 16)
+        iscsi.library().iscsi_set_timeout(disk.context, 120)  # a session with one LUN keeps its command
+        kept = [hosts.submit(single.write, 0, sector("kept")), hosts.submit(disk.write, 0, sector("kept"))]
+
+        # The same SDS keeps serving the other namespace.
+        parked = path.io.submit(nvme.WRITE, nvme.blocks(0, 512), sector("new"), nsid=2)
+        wait_until("the write to be returned", 20,
+                   lambda: path.at(1).read(0, 512) == sector("old") and parked in path.io.completed)
+        assert path.io.status(parked) == nvme.INACCESSIBLE
+        assert session.at(2).send(write, sector("new")) == iscsi.BUSY
+        for _ in range(8):  # each takes a second, so the MDM has had time to blame the nodes
+            assert session.at(2).send(write, sector("new")) == iscsi.BUSY
+            assert session.at(1).write(0, sector("other")) == iscsi.GOOD
+        assert "TARGET_NODE_CUT_OFF" not in {detail["code"] for detail in own.status()["reason_details"]}
+        assert shown("state")["single"] == "blocked"
+        assert shown("owner") == before and not any(each.done() for each in kept)
+
+        outage.close()
+        assert [each.result(60) for each in kept] == [None, iscsi.GOOD]
+        assert single.read(0, 512) == disk.read(0) == sector("kept")
+        assert session.at(2).write(0, sector("last")) == iscsi.GOOD and session.read(0) == sector("last")
+        wait_until("the namespace", 20, lambda: not failure(lambda: path.at(2).write(0, sector("last"))))
+        assert path.read(0, 512) == sector("last") and shown("owner") == before

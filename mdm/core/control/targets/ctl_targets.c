@@ -7,12 +7,14 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/replicas.h"
 #include "common/map/targets/nvme_tls.h"
 #include "common/map/targets/publication.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/control/targets/targets.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/write_minimum.h"
 
 #define LOOK_MS 100
 #define OVERDUE_MS 600	      /* silence after which a node is given no volume */
@@ -250,13 +252,22 @@ static const Pb__TargetNode *reached_instead(struct plan *p, const Pb__Publicati
 	return awaiting ? choose(p, pub, ~awaiting, false) : NULL;
 }
 
-/* In an unavailable pool, a stall is not the node's fault. */
+static bool writes_wait(const struct mdm_state *st, uint64_t volume)
+{
+	const Pb__Pool *pool = mdm_pool(st, mdm_volume(st, volume)->pool);
+
+	return mdm_pgs_below(st, pool, ash_pool_write_minimum(pool));
+}
+
+/* In a pool that is unavailable or below its write minimum, a stall is not the node's fault. */
 static bool is_stalled(struct plan *p, const Pb__Publication *pub)
 {
 	MDM_EACH_UNIT(p->svc->st, pub, unit) {
 		const Pb__UnitReport *report = targets_unit_report(p->svc, unit);
 
-		if (report && report->stalled && !unit->suspended && may_move(p, unit))
+		if (report && report->stalled && !unit->suspended && may_move(p, unit) &&
+		    !writes_wait(p->svc->st, unit->volume) &&
+		    !writes_wait(p->svc->st, unit->reservations))
 			return true;
 	}
 	return false;

@@ -580,8 +580,8 @@ const struct cli_verb cli_pool_verbs[] = {
 	 "ashlar pool set-alerts pool1 --high 70% --critical 85%", alert_settings.opts, set_alerts,
 	 NULL},
 	{"pool", "activate", "End the wait for missing replicas after an outage",
-	 "After a power cut, a PG whose disks have volatile caches waits for its missing replicas for up to\n"
-	 "5 minutes. This continues at once from a current replica that is up. No flushed write is lost.\n"
+	 "After a power cut, a PG waits for its missing replicas for up to 5 minutes. This continues at once\n"
+	 "from a current replica that is up. No flushed write is lost, unless that disk is damaged too.\n"
 	 "PGs that have only stale replicas up stay unavailable.",
 	 "ashlar pool activate pool1", activate_opts, activate, NULL},
 	{"pool", "delete", "Delete an empty storage pool", NULL, "ashlar pool delete pool1",

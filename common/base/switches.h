@@ -112,6 +112,8 @@
 	X(MOVE_STATE, "a relocation keeps the chunk's stamp and dirty flag")                       \
 	X(MOVE_VERIFIED, "a relocation never gives an unverified block a trusted checksum")        \
 	X(SEAL, "a first-written block is overwritten only after its seal is durable")             \
+	X(FORM_RECORD, "an overwrite has a record in an extent if the primary has cells")          \
+	X(FORM_ANCHOR, "an overwrite is anchored if only this replica's journal can undo it")      \
 	X(SEAL_ANCHOR, "that seal and its record are not in the journal's last block")             \
 	X(SEAL_FUA, "only first writes with FUA are sealed without a flush")                       \
 	X(SEAL_PROMPT, "a first write that was reported durable is sealed within milliseconds")    \
@@ -150,6 +152,7 @@
 	X(MINIMUM_PARK, "a change does not begin in a PG that is below its write minimum")         \
 	X(MINIMUM_ACK, "a change is not acknowledged if its PG fell below the minimum meanwhile")  \
 	X(MINIMUM_REBUILD, "a PG below its write minimum is rebuilt without a grace period")       \
+	X(CRASH_WAIT, "a replica that has crashed waits for a second one that may be starting")    \
 	X(RETURN_WARM, "a replica that alone has lost its cache is not promotable")                \
 	X(REDO, "a primary redoes the changes that only a returned replica has journalled")        \
 	X(SCRUB_VOTE, "in a scrub, a majority of the replicas overrules the primary")              \

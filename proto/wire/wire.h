@@ -327,6 +327,7 @@ struct ash_wire_change {
 #define ASH_NO_WATERMARK 0xffffffffu
 /* With the feature "outages", the status field of such a request marks the change of a client. */
 #define ASH_CHANGE_OF_CLIENT 0x100u
+#define ASH_CHANGE_IN_CELLS 0x200u /* with that, in a REPL_WRITE: the primary's chunk is small */
 
 /* A client's change that a replica had journalled before its restart. The newest comes first. */
 struct ash_wire_redo {

@@ -84,6 +84,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_greedy_ci "unit;ci" 600 --runs 6 --jobs 2 --greedy)
   sim_test(sim_greedy_long slow 3600 --runs 200 --jobs 2 --greedy)
   sim_batch(sim_write_minimum 1 1 8 --write-minimum)
+  sim_batch(sim_write_minimum_upgrade 1 1 4 --write-minimum --upgrade)
   sim_test(sim_write_minimum_long slow 3600 --runs 200 --jobs 2 --write-minimum)
   sim_batch(sim_nearest 1 1 7 --nearest)
   sim_test(sim_nearest_long slow 3600 --runs 300 --jobs 2 --nearest)
@@ -154,6 +155,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
       narrow_chunks_on_unequal_fault_sets
       sideline_and_migration_disagree_on_a_primary
       loss_is_accepted_after_a_restart
+      journal_end_is_lost_before_a_staggered_boot
+      journal_end_is_lost_on_mixed_disks
       writes_wait_for_a_second_replica
       waiting_writes_end_the_grace_period
       writes_wait_for_a_late_replica

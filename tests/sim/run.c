@@ -500,7 +500,7 @@ static void while_down(struct run *r)
 	if (!r->w.failed)
 		integrity_damage_in_outage(&t);
 	if (!r->w.failed && sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
-		integrity_lose_journal_end(&t);
+		integrity_lose_journal_end(&t, sim_chance(&r->w, 500));
 }
 
 /* At rest, or a job would spread the primary's version before the scrub. */

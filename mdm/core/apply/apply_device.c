@@ -282,11 +282,21 @@ static struct ash_error opened_check(const struct mdm_state *st, const void *bod
  * device failed. A process that was killed loses nothing: what it had acknowledged the disk had, or
  * its cache.
  */
-static bool cache_lost(const Pb__Device *dev, const Pb__CmdDeviceOpened *c)
+static bool has_kept_power(const Pb__Device *dev, const Pb__CmdDeviceOpened *c)
 {
-	return dev->write_back &&
-	       (dev->state == PB__DEVICE_STATE__DEVICE_FAILED || dev->boot_id.len != 16 ||
-		c->boot_id.len != 16 || !mdm_bytes_equal(&dev->boot_id, &c->boot_id));
+	return dev->boot_id.len == 16 && c->boot_id.len == 16 &&
+	       mdm_bytes_equal(&dev->boot_id, &c->boot_id);
+}
+
+static void note_reopening(Pb__Device *dev, const Pb__CmdDeviceOpened *c)
+{
+	if (dev->write_back &&
+	    (dev->state == PB__DEVICE_STATE__DEVICE_FAILED || !has_kept_power(dev, c)))
+		dev->cold_incarnation = c->incarnation;
+	if (c->crashed)
+		dev->crash_incarnation = c->incarnation;
+	if (c->crashed && !has_kept_power(dev, c))
+		dev->power_cut_incarnation = c->incarnation;
 }
 
 static void opened_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -311,8 +321,8 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	else if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "DEVICE_UP", PB__KIND__KIND_DEVICE, dev->name,
 			  "device \"%s\" is open again", dev->name);
-	if (reopened && dev->incarnation && cache_lost(dev, c))
-		dev->cold_incarnation = c->incarnation;
+	if (reopened && dev->incarnation)
+		note_reopening(dev, c);
 	if (reopened)
 		dev->label_seq = 0;
 	if (dev->recheck) /* its shards could not be verified while it was closed */

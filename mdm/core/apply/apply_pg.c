@@ -629,8 +629,8 @@ static struct ash_error batch_check(const struct mdm_state *st, const void *body
 }
 
 struct tally {
-	unsigned dropped, activated, cold, replaced;
-	const Pb__PgChange *drop, *activate, *replace;
+	unsigned dropped, activated, alone, cold, replaced;
+	const Pb__PgChange *drop, *activate, *activate_alone, *replace;
 };
 
 /* One line per batch, not per group. */
@@ -654,6 +654,15 @@ static void tell(struct mdm_state *st, const struct tally *t)
 			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
 			  "%u PG%s available again after an outage of all replicas",
 			  ASH_PLURAL(t->activated));
+	if (t->alone)
+		mdm_event(
+			st, PB__SEVERITY__SEV_WARNING, "ACTIVATED_ALONE", PB__KIND__KIND_POOL,
+			mdm_name(st, PB__KIND__KIND_POOL, t->activate_alone->pool),
+			"%u PG%s activated from a single replica that had crashed, the first on "
+			"device \"%s\": if a disk has lost the end of its journal, changes of the "
+			"last second before the outage are undone",
+			ASH_PLURAL(t->alone),
+			mdm_name(st, PB__KIND__KIND_DEVICE, t->activate_alone->device));
 	if (t->cold)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHES_LOST", PB__KIND__KIND_POOL,
 			  mdm_name(st, PB__KIND__KIND_POOL, t->activate->pool),
@@ -675,6 +684,17 @@ static bool is_planned_drop(const struct mdm_state *st, const Pb__PgChange *c)
 	       (mdm_is_sidelined(mdm_device(st, c->device)) && !*c->reason);
 }
 
+/* Whether @c would activate a replica that has crashed, and did not go down alone. */
+static bool may_need_redo(const struct mdm_state *st, const Pb__PgChange *c)
+{
+	const struct mdm_rows *rows = mdm_rows(st, c->pool);
+	const struct mdm_row *row = rows && c->pg < rows->pg_count ? &rows->row[c->pg] : NULL;
+	const Pb__Device *dev = mdm_device(st, c->device);
+	int at = row && dev ? mdm_row_find(row, dev->id) : -1;
+
+	return at >= 0 && row->last_count > 1 && mdm_replica_crash(dev, &row->replica[at]);
+}
+
 static void batch_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdPgBatch *c = body;
@@ -684,10 +704,16 @@ static void batch_apply(struct mdm_state *st, const void *body, struct mdm_resul
 	res->answers = ash_xcalloc(c->n_changes, sizeof(*res->answers));
 	for (size_t i = 0; i < c->n_changes; i++) {
 		const Pb__PgChange *change = c->changes[i];
+		bool needs_redo =
+			change->action == PB__PG_ACTION__PG_ACTIVATE && may_need_redo(st, change);
 
 		res->answers[i] = answer(st, change);
 		if (!res->answers[i]->applied)
 			continue;
+		if (needs_redo &&
+		    mdm_row_current(&mdm_rows(st, change->pool)->row[change->pg]) == 1 &&
+		    !t.alone++)
+			t.activate_alone = change;
 		if (change->action == PB__PG_ACTION__PG_DROP && !is_planned_drop(st, change) &&
 		    !t.dropped++)
 			t.drop = change;

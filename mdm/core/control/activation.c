@@ -5,6 +5,8 @@
 #include <sys/param.h>
 
 #include "common/base/plural.h"
+#include "common/base/switches.h"
+#include "mdm/core/control/rollback.h"
 #include "mdm/core/state/outage_set.h"
 #include "mdm/core/state/reasons.h"
 
@@ -26,23 +28,42 @@ static uint64_t first_return_ns(const struct mdm_service *svc, const struct mdm_
 	return first;
 }
 
+static uint64_t grace_ns(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	return mdm_pool(svc->st, dev->pool)->rebuild_grace_ms * SVC_MS;
+}
+
 /* In maintenance an SDS may stay away for long, but this PG's clients have waited since @since. */
 static uint64_t lost_ns(const struct mdm_service *svc, const Pb__Device *dev, uint64_t since,
 			uint64_t now)
 {
 	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
-	uint64_t grace_ns = mdm_pool(svc->st, dev->pool)->rebuild_grace_ms * SVC_MS;
 
 	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
 		return 0;
 	if (mdm_is_away(svc->st, dev->id))
-		return since + grace_ns;
-	return (d && d->gone_ns ? d->gone_ns : now) + grace_ns;
+		return since + grace_ns(svc, dev);
+	return (d && d->gone_ns ? d->gone_ns : now) + grace_ns(svc, dev);
+}
+
+/*
+ * Whether @best needs the missing @dev for a redo, and that may merely be slower to start: its
+ * server may be booting too, or its SDS is opening it.
+ */
+static bool awaits_redo(const struct mdm_service *svc, const struct mdm_row *row,
+			struct mdm_candidate best, const Pb__Device *dev)
+{
+	if (!best.alone || !best.crash || !mdm_outage_awaits(row, dev->id) ||
+	    dev->state == PB__DEVICE_STATE__DEVICE_FAILED || !ASH_RULE(CRASH_WAIT))
+		return false;
+	return best.crash == MDM_CRASH_POWER || rollback_is_opening(svc, dev);
 }
 
 /*
  * A replica that has lost its volatile cache may lack unflushed writes, and a missing member may
  * have them. That one is awaited until it counts as lost, as is one that may be a cold witness.
+ * For a redo the grace period counts from the first return, since the power may have been off for
+ * longer.
  */
 uint64_t activation_due_ns(const struct mdm_service *svc, const struct mdm_row *row, uint64_t now)
 {
@@ -58,6 +79,8 @@ uint64_t activation_due_ns(const struct mdm_service *svc, const struct mdm_row *
 		due = MAX(due, since + WAIT_MS * SVC_MS);
 		if (dev && best.past >= MDM_PAST_MIXED)
 			due = MAX(due, lost_ns(svc, dev, since, now));
+		if (dev && awaits_redo(svc, row, best, dev))
+			due = MAX(due, since + grace_ns(svc, dev));
 	}
 	return best.salvaged ? due : MIN(due, since + COLD_WAIT_MS * SVC_MS);
 }
@@ -115,7 +138,7 @@ void activation_tell(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryRep
 		return;
 	mdm_activate_command(svc->st, mdm_pool(svc->st, awaited->pool), command);
 	mdm_reason_add_pool(q, MDM_WARNING, "ACTIVATION_DELAYED", s,
-			    "%u PG%s delayed for device \"%s\"%s, which may have unflushed writes "
+			    "%u PG%s delayed for device \"%s\"%s, which may have recent writes "
 			    "that the replicas that are up lack; to continue now, run %s",
 			    ASH_PLURAL(s->delayed_pgs), awaited->name, several ? " and others" : "",
 			    command);

@@ -443,6 +443,16 @@ static struct ash_error approve(struct mdm_session *s, const Pb__Device *dev,
 	return ash_error_ok();
 }
 
+bool rollback_is_opening(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+	const Pb__Sds *sds = mdm_sds(svc->st, dev->sds);
+
+	return d && dev->state == PB__DEVICE_STATE__DEVICE_DOWN && sds->up &&
+	       d->closed.incarnation >= dev->incarnation && sds->session.len == 16 &&
+	       !memcmp(d->closed.process, sds->session.data, 16);
+}
+
 static bool is_overtaken(struct mdm_session *s, const Pb__Device *dev, const Pb__FoundDevice *found)
 {
 	const struct svc_closed *closed = &svc_dev(s->svc, dev->id)->closed;

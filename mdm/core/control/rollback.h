@@ -28,6 +28,8 @@ void rollback_before_joins(struct mdm_service *svc, const Pb__CmdPgBatch *batch)
  * ASH_E_STALE if the report is overtaken, or has to be repeated.
  */
 struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *found);
+/* Whether this leader has let the running SDS open @dev, and has yet to hear the outcome. */
+bool rollback_is_opening(const struct mdm_service *svc, const Pb__Device *dev);
 /* Accepting gives up other replicas, so it needs a refused image that can then be opened. */
 struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev);
 /* Refuses while accepting @dev would discard a replica that went down with it and may be intact. */

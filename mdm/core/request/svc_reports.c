@@ -59,6 +59,7 @@ static void fill_opened(struct mdm_session *s, const Pb__FoundDevice *f, Pb__Cmd
 	}
 	if (mdm_gate_enabled(s->svc->st, ASH_GATE_LABEL_WITNESSES))
 		c->checksummed_version = f->checksummed_version;
+	c->crashed = f->crashed && mdm_gate_enabled(s->svc->st, ASH_GATE_OUTAGES);
 }
 
 /* Devices that are open already when the SDS registers. */

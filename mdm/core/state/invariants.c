@@ -74,6 +74,7 @@ static void check_device(struct scan *s, const Pb__Device *dev)
 	INVARIANT(s, !dev->uuid.len || mdm_find_device_uuid(s->st, &dev->uuid) == dev);
 	INVARIANT(s, !dev->number || has_own_number(s->st, dev));
 	INVARIANT(s, dev->cold_incarnation <= dev->incarnation);
+	INVARIANT(s, dev->power_cut_incarnation <= dev->crash_incarnation);
 	INVARIANT(s, dev->state != PB__DEVICE_STATE__DEVICE_UP || mdm_sds(s->st, dev->sds)->up);
 }
 

@@ -65,9 +65,17 @@ static enum mdm_past past_of(const struct mdm_state *st, const struct mdm_row *r
 								: MDM_PAST_RESTARTED;
 }
 
+enum mdm_crash mdm_replica_crash(const Pb__Device *dev, const struct mdm_replica *r)
+{
+	if (dev->power_cut_incarnation > r->incarnation)
+		return MDM_CRASH_POWER;
+	return dev->crash_incarnation > r->incarnation ? MDM_CRASH_PROCESS : MDM_CRASH_NONE;
+}
+
 struct mdm_candidate mdm_outage_candidate(const struct mdm_state *st, const struct mdm_row *row)
 {
 	struct mdm_candidate best = {0};
+	unsigned sound = 0;
 
 	for (unsigned i = 0; i < row->last_count; i++) {
 		const Pb__Device *dev = mdm_device(st, row->last[i]);
@@ -77,12 +85,16 @@ struct mdm_candidate mdm_outage_candidate(const struct mdm_state *st, const stru
 
 		if (!dev || !mdm_device_usable(st, dev))
 			continue;
-		c = (struct mdm_candidate){dev->id, past_of(st, row, dev, r),
-					   r && mdm_replica_was_salvaged(dev, r)};
+		c = (struct mdm_candidate){.device = dev->id,
+					   .past = past_of(st, row, dev, r),
+					   .salvaged = r && mdm_replica_was_salvaged(dev, r),
+					   .crash = r ? mdm_replica_crash(dev, r) : MDM_CRASH_NONE};
+		sound += !c.salvaged;
 		if (!best.device ||
 		    (c.salvaged == best.salvaged ? c.past < best.past : best.salvaged))
 			best = c;
 	}
+	best.alone = sound == 1;
 	return best;
 }
 

@@ -33,10 +33,22 @@ enum mdm_past {
 	MDM_PAST_COLD,
 };
 
+/* A crash hides the loss of the journal's last block. Only another replica can redo its changes. */
+enum mdm_crash {
+	MDM_CRASH_NONE,
+	MDM_CRASH_PROCESS,
+	MDM_CRASH_POWER, /* of its server, or its disk was away */
+};
+
+/* What has happened to @dev since it held @r. */
+enum mdm_crash mdm_replica_crash(const Pb__Device *dev, const struct mdm_replica *r);
+
 struct mdm_candidate {
 	uint64_t device; /* 0: no member of the last in-sync set is up */
 	enum mdm_past past;
 	bool salvaged; /* so it may lack flushed writes, as do all other members that are up */
+	enum mdm_crash crash;
+	bool alone; /* no other member is up that has all flushed writes */
 };
 
 /* The replica from which an unavailable PG would continue. Of equals it is the old primary. */

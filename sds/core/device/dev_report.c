@@ -11,6 +11,7 @@
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
+#include "sds/core/store/evidence.h"
 
 bool dev_failure_recorded(const struct sds_dev *dev)
 {
@@ -110,6 +111,7 @@ void dev_fill_found(const struct sds_dev *dev, Pb__FoundDevice *f)
 	if (dev->store && f->open) {
 		sds_store_stats(dev->store, &stats);
 		f->capacity = stats.extents * ASH_CHUNK_BYTES;
+		f->crashed = !sds_store_was_clean(dev->store);
 	}
 }
 

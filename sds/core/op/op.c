@@ -454,8 +454,20 @@ static uint8_t redo_kind(unsigned kind, bool of_client)
 	return of_client && kind == SDS_STORE_ZERO ? SDS_REDO_ZERO : SDS_REDO_OTHER;
 }
 
-void op_name_change(struct sds_op *op, uint64_t gen, uint32_t number, bool of_client)
+uint16_t op_change_origin(const struct sds_op *op)
 {
+	if (!op->ses)
+		return 0;
+	return ASH_CHANGE_OF_CLIENT | (op->change.in_cells ? ASH_CHANGE_IN_CELLS : 0);
+}
+
+void op_name_change(struct sds_op *op, uint64_t gen, uint32_t number, uint16_t origin)
+{
+	bool of_client = origin & ASH_CHANGE_OF_CLIENT;
+
+	if (of_client && op->sop.kind == SDS_STORE_WRITE)
+		op->sop.primary_form =
+			origin & ASH_CHANGE_IN_CELLS ? SDS_FORM_SMALL : SDS_FORM_EXTENT;
 	op->sop.change = (struct sds_change_id){.gen = gen,
 						.group = pg_change_group(op->pg),
 						.number = number,

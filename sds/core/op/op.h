@@ -92,6 +92,7 @@ struct sds_op_change {
 	bool reserved, local_ok, undone;
 	bool delayed;	 /* by replica_delays_ack() */
 	bool allocates;	 /* op_reserve() has found that the change needs space */
+	bool in_cells;	 /* the step is a client's write, and its chunk was small when it began */
 	bool over_marks; /* the step has replaced zero marks, which an undo restores */
 	int local_status;
 	uint16_t failed;	       /* status to answer when all has ended, 0 = OK */
@@ -365,7 +366,9 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 void op_store_prepare(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		      uint8_t *data, uint32_t *crc);
 /* Gives op->sop the number of a replicated change, for its redo record. */
-void op_name_change(struct sds_op *op, uint64_t gen, uint32_t number, bool of_client);
+void op_name_change(struct sds_op *op, uint64_t gen, uint32_t number, uint16_t origin);
+/* The @origin of the primary's current step: ASH_CHANGE_OF_CLIENT and ASH_CHANGE_IN_CELLS. */
+uint16_t op_change_origin(const struct sds_op *op);
 void op_store_submit(struct sds_op *op, void (*stored)(struct sds_op *op, int status));
 /* Whether its change leaves the stamp alone; see store_evidence.c. */
 bool op_defers_stamp(const struct sds_op *op);

@@ -63,6 +63,8 @@ static void step_start(struct sds_op *op)
 	op->change.local_ok = op->change.undone = step->others_only;
 	op->change.local_status = 0;
 	op->change.evident_at = 0;
+	op->change.in_cells = op->ses && step->kind == SDS_STORE_WRITE &&
+			      sds_store_is_small(op->dev->store, op_layer(op), op->chunk);
 	repl_send(op);
 	if (step->others_only) {
 		op->sop.first_only = op->change.over_marks = false;
@@ -72,7 +74,7 @@ static void step_start(struct sds_op *op)
 	if (step->kind == SDS_STORE_WRITE || step->kind == SDS_STORE_ZERO)
 		op->change.reserved = false; /* used up by this */
 	op_store_prepare(op, step->kind, step->first, step->blocks, step->data, step->crc);
-	op_name_change(op, op->pg->row.gen, op->change.number, op->ses);
+	op_name_change(op, op->pg->row.gen, op->change.number, op_change_origin(op));
 	op_store_submit(op, local_done);
 }
 
@@ -245,7 +247,7 @@ static void undo(struct sds_op *op)
 	if (op->change.local_ok && !op->change.undone) {
 		op->change.undone = true;
 		op_store_prepare(op, op_undo_kind(op), step->first, step->blocks, NULL, NULL);
-		op_name_change(op, op->pg->row.gen, op->change.number + 1, false);
+		op_name_change(op, op->pg->row.gen, op->change.number + 1, 0);
 		op_store_submit(op, local_undone);
 	}
 }

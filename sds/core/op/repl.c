@@ -80,7 +80,7 @@ static void slot_prepare(struct sds_preq *preq)
 	}
 	if (op->ses && !slot->undo && !m->h.status && m->h.op != ASH_OP_REPL_STUB &&
 	    ash_map_has_feature(op->s->map, ASH_GATE_OUTAGES))
-		m->h.status = ASH_CHANGE_OF_CLIENT;
+		m->h.status = op_change_origin(op);
 }
 
 /* A copy that does not count yet is not waited for: its session is over. */

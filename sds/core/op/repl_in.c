@@ -189,8 +189,7 @@ static void change_begin(struct sds_op *op)
 	op_store_prepare(op, kind, op->first, op->blocks, data ? op->data : NULL,
 			 data ? op->crc : NULL);
 	if (is_numbered(op))
-		op_name_change(op, op->h.gen, (uint32_t)(op->h.mark >> 32),
-			       op->h.status == ASH_CHANGE_OF_CLIENT);
+		op_name_change(op, op->h.gen, (uint32_t)(op->h.mark >> 32), op->h.status);
 	else
 		sds_store_note_joined(op->dev->store, pg_change_group(op->pg), op->h.gen);
 	op_store_submit(op, changed);

@@ -25,7 +25,7 @@ void sds_journal_start(struct sds_store *s, uint64_t seq, uint64_t fw_last)
 
 	j->blocks = s->label.geo.journal_blocks;
 	j->next_seq = j->submit_seq = seq;
-	j->durable = j->newest_done = seq - 1;
+	j->durable = j->newest_done = j->anchored_seq = seq - 1;
 	j->tail = j->durable_tail = seq;
 	j->fw_last = j->fw_done = j->fw_flushed = j->sealed = j->sealed_submitted = fw_last;
 	j->seal_want = fw_last;
@@ -282,6 +282,7 @@ static void block_durable(struct sds_store *s, const struct sds_jbuf *b)
 
 	assert(b->h.seq == j->durable + 1);
 	j->durable = b->h.seq;
+	j->anchored_seq = b->h.durable;
 	s->wake_journal = true;
 	s->again = true;
 	sds_journal_seal_durable(s, b);

@@ -29,23 +29,24 @@ struct sds_jwait {
 	void (*fn)(struct sds_store *s, struct sds_jwait *wait);
 };
 
-#define SDS_X_DATA 1u	     /* data in flight */
-#define SDS_X_JOURNAL 2u     /* record in flight */
-#define SDS_X_DEFERRED 4u    /* data starts when the record is durable */
-#define SDS_X_FAILED 8u	     /* data could not be written: take the change back */
-#define SDS_X_PAGE 16u	     /* checksum page on its way */
-#define SDS_X_FREE 32u	     /* frees its extent */
-#define SDS_X_FIRST 64u	     /* has a first-write record */
-#define SDS_X_STAMP 256u     /* raised the chunk's stamp */
-#define SDS_X_FLUSHED 512U   /* PRUNE: has waited for its flush */
-#define SDS_X_SINGLE 128u    /* read block by block after an error */
-#define SDS_X_QUEUED 1024U   /* gather: waits to start further reads */
-#define SDS_X_BASE 2048U     /* gather: the read of [lo, hi) comes first */
-#define SDS_X_BARRIER 8192U  /* @ticket and @fw_no say what it waits for */
-#define SDS_X_SHARD 4096U    /* the base of a struct sds_shard_op */
-#define SDS_X_EVIDENT 16384U /* has waited for the evidence of its chunk */
-#define SDS_X_MOVE 32768U    /* a step of a relocation */
-#define SDS_X_GROWN 65536U   /* its chunk's growth has been tried */
+#define SDS_X_DATA 1u		/* data in flight */
+#define SDS_X_JOURNAL 2u	/* record in flight */
+#define SDS_X_DEFERRED 4u	/* data starts when the record is durable */
+#define SDS_X_FAILED 8u		/* data could not be written: take the change back */
+#define SDS_X_PAGE 16u		/* checksum page on its way */
+#define SDS_X_FREE 32u		/* frees its extent */
+#define SDS_X_FIRST 64u		/* has a first-write record */
+#define SDS_X_STAMP 256u	/* raised the chunk's stamp */
+#define SDS_X_FLUSHED 512U	/* PRUNE: has waited for its flush */
+#define SDS_X_SINGLE 128u	/* read block by block after an error */
+#define SDS_X_QUEUED 1024U	/* gather: waits to start further reads */
+#define SDS_X_BASE 2048U	/* gather: the read of [lo, hi) comes first */
+#define SDS_X_BARRIER 8192U	/* @ticket and @fw_no say what it waits for */
+#define SDS_X_SHARD 4096U	/* the base of a struct sds_shard_op */
+#define SDS_X_EVIDENT 16384U	/* has waited for the evidence of its chunk */
+#define SDS_X_MOVE 32768U	/* a step of a relocation */
+#define SDS_X_GROWN 65536U	/* its chunk's growth has been tried */
+#define SDS_X_OVERWRITE 131072U /* all its blocks had data */
 
 /* What an operation keeps in its priv[]. */
 struct sds_opx {

@@ -21,6 +21,11 @@ struct sds_redos {
 void sds_redo_record(struct sds_store *s, struct sds_store_op *op);
 /* The same for a completed overwrite, which has no other record than its checksums. */
 void sds_redo_overwritten(struct sds_store *s, const struct sds_store_op *op, uint32_t ext);
+/* Whether an overwrite in an extent needs the record of a first write. */
+bool sds_redo_needs_record(const struct sds_store *s, const struct sds_store_op *op);
+/* Whether a completed write must not end before sds_redo_await_anchor() has ended it. */
+bool sds_redo_needs_anchor(const struct sds_store *s, struct sds_store_op *op);
+void sds_redo_await_anchor(struct sds_store *s, struct sds_store_op *op);
 /* Journals the floors that are due. */
 void sds_redo_run(struct sds_store *s);
 /* Collects the histories from the ring, up to the block @last. Return: 0 or -ENOMEM. */

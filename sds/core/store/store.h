@@ -242,6 +242,7 @@ enum sds_form {
  *          below shrunk_at (that list drives resync). Rebuild passes the survivor's stamp instead:
  *          @stamp_exact. READ: @shrunk_at only on a last replica; see store_evidence.c.
  * @defers_stamp: an existing extent keeps its stamp. A change then counts only after an EVIDENCE.
+ * @primary_form: WRITE of a client: that of the chunk on the primary; see store_redo.c.
  * @none_absent: WRITE: every replica gets it. A crash may then leave a dirty flag instead of its
  * stamp.
  * @data:   4 KiB aligned. READ: filled, blocks * 4096 (blocks not DATA are zeroed). WRITE:
@@ -287,6 +288,7 @@ struct sds_store_op {
 	bool zero_only;	 /* out: WRITE/ZERO: all blocks were ZERO before */
 	bool small;	 /* out: it has changed a small chunk, or given one an extent */
 	bool none_absent;
+	uint8_t primary_form; /* enum sds_form; SDS_FORM_AUTO for any other operation */
 	uint64_t node, chunk;
 	uint16_t first_block, blocks;
 	uint16_t bad_block;
@@ -331,6 +333,8 @@ void sds_store_unreserve(struct sds_store *store, uint64_t node, uint64_t chunk)
  * sds_store_reserve() reserves an extent for them. Small chunks need SDS_INCOMPAT_SMALL.
  */
 #define SDS_SMALL_BLOCKS_MAX 64U
+
+bool sds_store_is_small(const struct sds_store *store, uint64_t node, uint64_t chunk);
 
 enum sds_small_policy {
 	SDS_SMALL_NEVER,  /* a write gives the chunk an extent */

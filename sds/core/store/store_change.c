@@ -79,7 +79,7 @@ static uint32_t checksum_at(const struct sds_store *s, const struct sds_store_op
 static void finish(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
-	bool awaits_checksums = false;
+	bool awaits_checksums = false, awaits_anchor;
 
 	if (x->flags & (SDS_X_DATA | SDS_X_JOURNAL))
 		return;
@@ -106,8 +106,11 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 		free_is_durable(s, op, x->ext);
 	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD)
 		healed(s, op);
+	awaits_anchor = x->status == 0 && sds_redo_needs_anchor(s, op);
 	unpin_all(s, x);
-	if (awaits_checksums)
+	if (awaits_anchor) /* that block has its checksums too */
+		sds_redo_await_anchor(s, op);
+	else if (awaits_checksums)
 		sds_corrupt_await_checksums(s, op);
 	else
 		sds_op_done(s, op, x->status);
@@ -287,7 +290,8 @@ struct plan {
 	uint32_t ext; /* SDS_NONE: allocate */
 	unsigned fresh, valid, zero;
 	bool open, stamp, all_inherit;
-	bool leaving; /* the chunk's leave record is not durable yet */
+	bool recorded; /* WRITE: it has the record of a first write */
+	bool leaving;  /* the chunk's leave record is not durable yet */
 };
 
 static void plan_blocks(const struct sds_store *s, const struct sds_store_op *op, struct plan *p)
@@ -563,7 +567,7 @@ static void overwrite(struct sds_store *s, struct sds_store_op *op, const struct
 
 static size_t record_bytes(const struct sds_store_op *op, const struct plan *p)
 {
-	if (p->fresh)
+	if (p->recorded)
 		return sds_jrec_entry_bytes(op->blocks);
 	if (p->stamp)
 		return sds_jrec_entry_bytes(0) + SDS_JREC_ZONE_BYTES;
@@ -585,13 +589,15 @@ static void write_begin(struct sds_store *s, struct sds_store_op *op)
 	}
 	if (seal_missing(s, op, &p))
 		return;
+	p.recorded = p.fresh || sds_redo_needs_record(s, op);
 	bytes = record_bytes(op, &p);
 	if ((bytes || op->defers_stamp) && !sds_change_room(s, op, bytes))
 		return;
 	hold(s, op, &p);
 	s->stats.writes++;
 	s->stats.write_bytes += (uint64_t)op->blocks * ASH_BLOCK_BYTES;
-	if (p.fresh)
+	x->flags |= p.fresh ? 0 : SDS_X_OVERWRITE;
+	if (p.recorded)
 		first_write(s, op, &p);
 	else
 		overwrite(s, op, &p);

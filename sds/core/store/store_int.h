@@ -115,7 +115,9 @@ struct sds_journal {
 	struct sds_jbuf b[SDS_JBUFS];
 	uint64_t blocks; /* of the ring */
 	uint64_t next_seq, submit_seq, durable, newest_done, tail, durable_tail;
-	uint64_t entry_seq; /* of the newest record that changes an entry */
+	uint64_t entry_seq;    /* of the newest record that changes an entry */
+	uint64_t growth_seq;   /* of the newest one that gives a small chunk an extent */
+	uint64_t anchored_seq; /* the newest block that a durable one calls durable */
 	uint64_t fw_last, fw_done, fw_flushed, sealed, sealed_submitted, seal_want;
 	uint64_t *fw_end;	/* per ring position: fw_last at the end of the block */
 	struct ash_list fw;	/* operations whose first-write data is in flight, by number */

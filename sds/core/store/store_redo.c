@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "sds/core/store/recovery_int.h"
 
 #define DUMPS_PER_RING 4U
@@ -166,6 +167,47 @@ void sds_redo_overwritten(struct sds_store *s, const struct sds_store_op *op, ui
 		return;
 	append(s, op, op->change);
 	sds_journal_defer(s);
+}
+
+/* ------------------------------------------------------------ replicas that differ in form */
+
+/*
+ * An overwrite in an extent is acknowledged without a record, but one in cells is lost with its
+ * record. So is one that follows a growth, with the record of that. No other replica could then
+ * prove the newer data. The primary therefore names its form with each write. If it has cells,
+ * every replica journals the overwrite. If not, a replica that depends on a record anchors it:
+ * a later block says that it was durable, so that an open detects its loss.
+ */
+bool sds_redo_needs_record(const struct sds_store *s, const struct sds_store_op *op)
+{
+	return op->primary_form == SDS_FORM_SMALL && is_enabled(s) && ASH_RULE(FORM_RECORD);
+}
+
+bool sds_redo_needs_anchor(const struct sds_store *s, struct sds_store_op *op)
+{
+	const struct sds_opx *x = sds_opx(op);
+
+	return op->primary_form == SDS_FORM_EXTENT && (x->flags & SDS_X_OVERWRITE) &&
+	       (sds_is_mark(s, x->ext) || s->j.growth_seq > s->j.anchored_seq) &&
+	       s->ext[x->ext].e.seq > s->j.anchored_seq && is_enabled(s) && ASH_RULE(FORM_ANCHOR);
+}
+
+static void anchored(struct sds_store *s, struct sds_jwait *wait)
+{
+	sds_op_done(s, sds_op_of(ash_container_of(wait, struct sds_opx, wait)),
+		    s->failed ? -ENODEV : 0);
+}
+
+/* The record is durable by now, so any block that has yet to be submitted says so. */
+void sds_redo_await_anchor(struct sds_store *s, struct sds_store_op *op)
+{
+	struct sds_opx *x = sds_opx(op);
+
+	ASH_COVER("overwrite_awaits_anchor");
+	s->j.force = true;
+	x->wait.fn = anchored;
+	sds_journal_wait(s, &x->wait, s->j.next_seq);
+	sds_kick(s);
 }
 
 /* ------------------------------------------------------------ after an open */

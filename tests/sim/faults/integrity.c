@@ -2,6 +2,8 @@
 /* Nothing here tells the checker to expect an error: every block keeps one good replica. */
 #include "tests/sim/faults/integrity.h"
 
+#include <sys/param.h>
+
 #include "common/base/gate.h"
 #include "common/map/media.h"
 #include "mdm/core/state/state.h"
@@ -9,7 +11,6 @@
 #include "tests/sim/admin/caches.h"
 #include "tests/sim/checks/shards.h"
 #include "tests/sim/faults/damage.h"
-#include "tests/sim/faults/outage.h"
 #include "tests/sim/faults/scrub.h"
 #include "tests/sim/world/medium.h"
 
@@ -258,11 +259,25 @@ static bool flush_disks(struct sim_cluster *c)
 	return true;
 }
 
-void integrity_lose_journal_end(const struct integrity *t)
+/* The others boot up to half a grace period after @first, while clients already read. */
+static void stagger_boot(const struct integrity *t, const struct sim_sds *first)
+{
+	struct sim_cluster *c = t->c;
+	uint64_t within_ns = 30 * SIM_S;
+
+	for (unsigned i = 0; i < c->shape.pools; i++)
+		within_ns = MIN(within_ns,
+				ash_map_pool(c->map, c->pool[i])->rebuild_grace_ms * SIM_MS / 2);
+	for (struct sim_sds *s = c->sds; s < c->sds + c->shape.sdss; s++)
+		if (s != first)
+			sim_sds_start_in(s, SIM_S + sim_below(c->w, within_ns + 1));
+	t->read_all();
+}
+
+void integrity_lose_journal_end(const struct integrity *t, bool power)
 {
 	struct sim_world *w = t->c->w;
 	struct damage_target d = {.c = t->c, .sds = any_sds(t)};
-	bool power = outage_has_one_kind_of_cache(t->c) && sim_chance(w, 500);
 
 	if (!ash_map_has_feature(t->c->map, ASH_GATE_OUTAGES) || !scrub_all(t->c))
 		return;
@@ -280,6 +295,8 @@ void integrity_lose_journal_end(const struct integrity *t)
 	power = power && flush_disks(t->c);
 	integrity_crash(t, NULL, power);
 	damage_journal_end(&d);
+	if (power)
+		stagger_boot(t, d.sds);
 	await(t, is_open_or_refused, "a damaged disk is neither open nor reported");
 	if (!w->failed && damaged_state(t->c) == PB__DEVICE_STATE__DEVICE_FAILED)
 		salvage(t, &d);

@@ -30,8 +30,11 @@ void integrity_rot_after_crash(const struct integrity *t);
 void integrity_rot_without_checksums(const struct integrity *t);
 /* All servers stop or crash after writes, and one block of any structure of one disk is damaged. */
 void integrity_damage_in_outage(const struct integrity *t);
-/* All servers crash right after flushed changes, and one disk loses its newest journal block. */
-void integrity_lose_journal_end(const struct integrity *t);
+/*
+ * All servers crash right after flushed changes, and one disk loses its newest journal block. After
+ * a loss of @power, its server may boot long before the others.
+ */
+void integrity_lose_journal_end(const struct integrity *t, bool power);
 /* A server starts from an image of its disks that lacks later writes; then the real ones return. */
 void integrity_rollback(const struct integrity *t);
 /* A disk without a write-back cache is reverted while open, and accepted later. */

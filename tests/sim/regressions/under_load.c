@@ -2,6 +2,7 @@
 /* Regression scenarios in which the last replica, on the first SDS, is at risk under load. */
 #include "sds/core/store/store_int.h"
 #include "tests/sim/checks/exposure.h"
+#include "tests/sim/faults/integrity.h"
 #include "tests/sim/faults/outage.h"
 #include "tests/sim/regressions/regression.h"
 
@@ -152,6 +153,16 @@ static void accept_loss_after_restart(const struct loaded_cluster *x)
 	outage_ends_in_loss(x->c, x->load, x->checks);
 }
 
+static void lose_journal_ends_in_power_cuts(const struct loaded_cluster *x)
+{
+	await(x, has_data, "the first writes");
+	for (unsigned cut = 0; cut < 4 && !x->c->w->failed; cut++) {
+		load_pause(x->load, true);
+		x->integrity->settle();
+		integrity_lose_journal_end(x->integrity, true);
+	}
+}
+
 const struct regression regressions_under_load[] = {
 	{.name = "journal_wears_out_in_an_outage",
 	 .marks = {"last_replica_fails_without_disk_error", "journal_reaches_worn_block"},
@@ -173,5 +184,13 @@ const struct regression regressions_under_load[] = {
 	 .marks = {"promotable_replica_departs_before_a_loss"},
 	 .shape = {.sdss = 3, .replicas = 3, .pg_count = 16},
 	 .inject = accept_loss_after_restart},
+	{.name = "journal_end_is_lost_before_a_staggered_boot",
+	 .marks = {"change_is_redone"},
+	 .shape = {.sdss = 2, .pg_count = 16},
+	 .inject = lose_journal_ends_in_power_cuts},
+	{.name = "journal_end_is_lost_on_mixed_disks",
+	 .marks = {"change_is_redone"},
+	 .shape = {.sdss = 2, .pg_count = 16, .write_back = {{false}, {true}}},
+	 .inject = lose_journal_ends_in_power_cuts},
 	{0},
 };

@@ -380,7 +380,7 @@ int desk_open_device(struct desk *d, struct desk_server *s, uint64_t dev, uint64
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__DeviceOpened opened = PB__DEVICE_OPENED__INIT;
 	Pb__FoundDevice f = PB__FOUND_DEVICE__INIT;
-	uint8_t nonce[16];
+	uint8_t nonce[16], boot_id[16];
 
 	uuid_of(dev * 1000 + incarnation, nonce);
 	f.device = dev;
@@ -392,6 +392,9 @@ int desk_open_device(struct desk *d, struct desk_server *s, uint64_t dev, uint64
 	f.size = 2ull << 30;
 	f.open = true;
 	f.checksummed_version = s->checksummed_version;
+	f.crashed = s->crashed;
+	uuid_of(s->boot, boot_id);
+	f.boot_id = (ProtobufCBinaryData){s->boot ? 16 : 0, boot_id};
 	opened.device = &f;
 	req.r_case = PB__REQUEST__R_DEVICE_OPENED;
 	req.device_opened = &opened;

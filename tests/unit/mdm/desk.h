@@ -81,6 +81,8 @@ struct desk_server {
 	unsigned unheard;	/* bit by place in desk_servers: peers that are silent to it, */
 	uint64_t unheard_ns[8]; /* and since when; 0 = they are not */
 	uint64_t checksummed_version; /* of the devices that it opens */
+	bool crashed;		      /* before it opens them */
+	uint64_t boot;		      /* their boot ID; 0 = none */
 	uint64_t challenge;	      /* of the last reply */
 	bool replies_late;	      /* none reaches it */
 	bool asked;		      /* to count its clients, which are: */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Both SDSs of a pool lose power while the MDM runs on, and only the first one returns. */
 #include "desk.h"
+#include "mdm/core/state/returned.h"
 #include "tests/unit/rule_switch.h"
 
 #define HOUR_MS 3600000
@@ -142,6 +143,134 @@ static void a_salvaged_replica_is_not_called_current(void **state)
 	desk_close(&d);
 }
 
+/* ------------------------------------------------------------ the wait for a redo */
+
+enum outage { CLEAN_REBOOT, PROCESS_CRASH, POWER_CUT };
+
+/* The disks have no volatile cache. The outage lasts longer than the grace period of a minute. */
+static void return_first(struct desk *d, enum outage outage)
+{
+	desk_cluster(d, 2);
+	desk_volume(d, NULL);
+	for (unsigned i = 0; i < 2; i++) {
+		uint8_t boot_id[16];
+
+		uuid_of(1, boot_id);
+		mdm_set_bytes(&mdm_device(d->c.st, d->c.dev[i])->boot_id, boot_id, sizeof(boot_id));
+		desk_servers[i].alive = false;
+		desk_servers[i].crashed = outage != CLEAN_REBOOT;
+		desk_servers[i].boot = outage == PROCESS_CRASH ? 1 : 2;
+	}
+	desk_pass(d, 100000);
+	restart(d, 0);
+}
+
+static bool has_warned(const struct desk *d)
+{
+	for (size_t i = 0; i < d->c.st->events_count; i++)
+		if (!strcmp(d->c.st->events[i]->code, "ACTIVATED_ALONE"))
+			return true;
+	return false;
+}
+
+static void expect_wait(struct desk *d, unsigned seconds)
+{
+	desk_pass(d, seconds * 1000ULL - 1000);
+	assert_int_equal(in_state(d, 0), 16);
+	desk_pass(d, 1700);
+	assert_int_equal(in_state(d, 0), 0);
+}
+
+static void a_lone_replica_waits_after_a_power_cut(void **state)
+{
+	struct desk d;
+
+	return_first(&d, POWER_CUT);
+	desk_pass(&d, 50000);
+	assert_int_equal(in_state(&d, 0), 16);
+	assert_true(desk_status_says(&d, "run `ashlar pool activate pool1 "));
+	restart(&d, 1);
+	desk_pass(&d, 100);
+	for (uint32_t pg = 0; pg < 16; pg++)
+		assert_true(mdm_row_current(row(&d, pg)) == 2 && !row(&d, pg)->cold_at);
+	assert_false(has_warned(&d));
+	desk_close(&d);
+}
+
+static void that_wait_is_bounded_and_ends_with_a_warning(void **state)
+{
+	for (enum outage outage = CLEAN_REBOOT; outage <= POWER_CUT; outage++) {
+		struct desk d;
+
+		return_first(&d, outage);
+		expect_wait(&d, outage == POWER_CUT ? 60 : 5);
+		assert_int_equal(has_warned(&d), outage != CLEAN_REBOOT);
+		desk_close(&d);
+	}
+}
+
+static void begin_to_open(struct desk *d, unsigned i)
+{
+	const Pb__Device *dev = mdm_device(d->c.st, d->c.dev[i]);
+	Pb__FoundDevice found = PB__FOUND_DEVICE__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+
+	desk_servers[i].process = 900 + i;
+	assert_int_equal(desk_register(d, &desk_servers[i]), 0);
+	found.device = dev->id;
+	found.uuid = dev->uuid;
+	found.incarnation = dev->incarnation;
+	found.nonce = found.map_nonce = dev->nonce;
+	req.r_case = PB__REQUEST__R_DEVICE_CHECK;
+	req.device_check = &found;
+	assert_int_equal(desk_ask(desk_servers[i].c, &req), 0);
+}
+
+static void after_a_crash_it_waits_for_a_disk_that_is_being_opened(void **state)
+{
+	struct desk d;
+
+	return_first(&d, PROCESS_CRASH);
+	begin_to_open(&d, 1);
+	expect_wait(&d, 60);
+	desk_close(&d);
+
+	return_first(&d, PROCESS_CRASH);
+	begin_to_open(&d, 1);
+	desk_servers[1].process++; /* its successor does not find the disk */
+	desk_servers[1].alive = false;
+	desk_pass(&d, 3000);
+	assert_int_equal(desk_register(&d, &desk_servers[1]), 0);
+	expect_wait(&d, 2);
+	desk_close(&d);
+}
+
+static void a_failed_device_is_not_awaited(void **state)
+{
+	COMMAND(cmd, failed, DeviceFailed, DEVICE_FAILED, CMD_DEVICE_FAILED, device_failed);
+	struct desk d;
+
+	return_first(&d, POWER_CUT);
+	failed.device = d.c.dev[1];
+	failed.incarnation = 1;
+	failed.reason = "damaged";
+	assert_int_equal(run(&d.c, &cmd), 0);
+	expect_wait(&d, 5);
+	desk_close(&d);
+}
+
+static void before_the_upgrade_no_crash_is_recorded(void **state)
+{
+	struct desk d;
+
+	return_first(&d, POWER_CUT);
+	d.c.st->system->level = ash_gate_level_of(ASH_GATE_OUTAGES) - 1;
+	restart(&d, 1);
+	assert_int_equal(mdm_device(d.c.st, d.c.dev[0])->power_cut_incarnation, 2);
+	assert_int_equal(mdm_device(d.c.st, d.c.dev[1])->crash_incarnation, 0);
+	desk_close(&d);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -150,6 +279,11 @@ int main(int argc, char **argv)
 		cmocka_unit_test(an_operator_ends_the_wait),
 		cmocka_unit_test(before_the_upgrade_the_grace_period_ends_it),
 		cmocka_unit_test(a_salvaged_replica_is_not_called_current),
+		cmocka_unit_test(a_lone_replica_waits_after_a_power_cut),
+		cmocka_unit_test(that_wait_is_bounded_and_ends_with_a_warning),
+		cmocka_unit_test(after_a_crash_it_waits_for_a_disk_that_is_being_opened),
+		cmocka_unit_test(a_failed_device_is_not_awaited),
+		cmocka_unit_test(before_the_upgrade_no_crash_is_recorded),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

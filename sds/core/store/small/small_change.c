@@ -46,6 +46,11 @@ enum sds_small_policy sds_small_policy(const struct sds_store *s, uint64_t node,
 
 /* ------------------------------------------------------------ the form */
 
+bool sds_store_is_small(const struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	return sds_is_small(s, sds_index_find(s, node, chunk));
+}
+
 static unsigned state_after(const struct sds_store_op *op, unsigned state)
 {
 	switch (op->kind) {
@@ -290,7 +295,7 @@ static void write_begin(struct sds_store *s, struct change *c)
 	sds_small_save(s, c->head, &c->small);
 	if (c->replaced && s->ext[c->head].overwrites < OVERWRITES_MAX)
 		s->ext[c->head].overwrites++;
-	x->flags |= SDS_X_FIRST;
+	x->flags |= SDS_X_FIRST | (c->replaced == op->blocks ? SDS_X_OVERWRITE : 0);
 	sds_journal_fw_begin(s, x, false);
 	s->stats.writes++;
 	s->stats.write_bytes += (uint64_t)op->blocks * ASH_BLOCK_BYTES;

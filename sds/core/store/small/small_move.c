@@ -215,6 +215,7 @@ static void swap(struct sds_store *s, struct sds_move *m)
 	sds_journal_together(s, bytes);
 	if (m->kind == SDS_MOVE_GROW) {
 		swap_to_extent(s, m, &small);
+		s->j.growth_seq = s->j.next_seq;
 		end(s, m, 0); /* the records of the chunk's next changes follow these */
 		return;
 	}

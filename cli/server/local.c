@@ -284,7 +284,6 @@ static struct ash_error refuse_client_token(const struct cli_args *a, struct loc
 {
 	struct cli_args step = cli_step(a, LOCAL_STEP_S / 6);
 	struct ash_error err = ash_error_ok();
-	cli_auto_reply Pb__Reply *reply = NULL;
 	struct ash_credentials *c = ash_credentials_load(AGENT_CREDENTIALS, &err);
 	Pb__WhoAmI body = PB__WHO_AM_I__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
@@ -292,7 +291,7 @@ static struct ash_error refuse_client_token(const struct cli_args *a, struct loc
 	req.r_case = PB__REQUEST__R_WHO_AM_I;
 	req.who_am_i = &body;
 	if (c && server_setting_copy("agent", "ASHLAR_MDM", s->mdms, sizeof(s->mdms)))
-		reply = call_as(&step, s, c, &req, &err);
+		ash_pb_free(call_as(&step, s, c, &req, &err));
 	ash_credentials_free(c);
 	if (err.code == ASH_E_DENIED || err.code == ASH_E_NOT_FOUND)
 		return ash_error_make(

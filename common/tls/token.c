@@ -23,8 +23,8 @@ static bool drop_white_space(const char *text, char ret_text[ASH_TOKEN_TEXT])
 
 	for (text += strncmp(text, "\xef\xbb\xbf", 3) ? 0 : 3; *text && length < ASH_TOKEN_TEXT - 1;
 	     text++)
-		if (!strncmp(text, "\xc2\xa0", 2))
-			text++;
+		if (*text == '\xa0' && length && ret_text[length - 1] == '\xc2')
+			length--;
 		else if (!strchr(" \t\n\v\f\r", *text))
 			ret_text[length++] = *text;
 	ret_text[length] = '\0';

@@ -84,7 +84,7 @@ def reboot_server_in_maintenance(soak: Soak) -> None:
     if done.returncode == 1 and re.search(f"{NEEDED}|already ending the maintenance", done.stderr):
         raise Refused(done.stderr.strip())
     soak.result(done)
-    soak.must_refuse("cannot stop", "server", "enter-maintenance", other)
+    soak.must_refuse("cannot stop|already ending the maintenance", "server", "enter-maintenance", other)
 
     def finish() -> None:
         soak.start(*nodes)

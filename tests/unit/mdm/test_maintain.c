@@ -319,6 +319,35 @@ static void a_resync_that_its_sds_has_left_has_no_time_left(void **state)
 	desk_close(&d);
 }
 
+static void a_resync_whose_source_is_down_has_no_time_left(void **state)
+{
+	uint32_t pg = 0;
+	struct desk d;
+	uint64_t primary;
+	bool applied;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	assert_int_equal(maintain(&d, d.c.sds[0], PB__MAINTENANCE__MAINTENANCE_INSTANT, false), 0);
+	work(&d, 1000);
+	assert_int_equal(maintain(&d, d.c.sds[0], PB__MAINTENANCE__MAINTENANCE_NONE, false), 0);
+	desk_pass(&d, 2000);
+	while (mdm_row_find(row(&d, pg), d.c.dev[0]) < 0)
+		pg++;
+	primary = row(&d, pg)->replica[row(&d, pg)->primary - 1].device;
+	assert_int_equal(report(&d, &desk_servers[server_of(&d, primary)], PB__PG_ACTION__PG_JOIN,
+				pg, d.c.dev[0], &applied),
+			 0);
+	assert_true(applied);
+	assert_int_not_equal(ask_work(&d, "maintenance").seconds_left, 0);
+	desk_hang_up(desk_servers[1].c); /* or the MDM waits longer for the last replicas */
+	desk_servers[1].c = NULL;
+	stop(&d, 1);
+	assert_int_not_equal(ask_work(&d, "maintenance").groups_left, 0);
+	assert_int_equal(ask_work(&d, "maintenance").seconds_left, 0);
+	desk_close(&d);
+}
+
 /* As an operator does it. Return: the answer has a note with @words. */
 static bool end_notes(struct desk *d, uint64_t sds, const char *words)
 {
@@ -559,6 +588,7 @@ int main(void)
 		cmocka_unit_test(want_of_room_is_forgotten),
 		cmocka_unit_test(how_far_it_is_is_told),
 		cmocka_unit_test(a_resync_that_its_sds_has_left_has_no_time_left),
+		cmocka_unit_test(a_resync_whose_source_is_down_has_no_time_left),
 		cmocka_unit_test(one_that_does_not_come_back),
 		cmocka_unit_test(what_would_leave_data_without_a_copy_is_refused),
 		cmocka_unit_test(protection_outlives_a_failure),

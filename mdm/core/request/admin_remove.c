@@ -299,6 +299,21 @@ struct ash_error admin_foresee_absence(struct mdm_service *svc, Pb__Command *cmd
 	return ash_failed(&err) || !v.hazard ? err : refusal(svc, &a, &v);
 }
 
+/* Only a refusal that neither a report nor the end of a maintenance can change. */
+struct ash_error admin_foresee_removal(struct mdm_service *svc, Pb__Command *cmd)
+{
+	struct ash_error err = ash_error_ok();
+
+	if (idle_pool(svc->st, cmd))
+		return err;
+	if (!mdm_sds(svc->st, cmd->remove->id)->maintenance)
+		err = mdm_check(svc->st, cmd);
+	if (ash_failed(&err) || !admin_remove_takes_room(cmd) || !room_known(svc))
+		return err;
+	err = ledger_admit(svc, cmd);
+	return err.code == ASH_E_CAPACITY ? err : ash_error_ok();
+}
+
 static void on_forgotten(struct mdm_service *svc, void *arg, int result,
 			 const struct mdm_result *res)
 {

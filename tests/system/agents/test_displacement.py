@@ -8,7 +8,7 @@ import nbd
 import pytest
 
 from lib.access import SECURE, Connection, Shell, audit, request
-from lib.agents import POLL, Server, new_key
+from lib.agents import CLAIM, POLL, Server, new_key
 from lib.client_agents import CLIENT_KIND, SDC_KIND, Client, enrol, enrolled, set_up
 from lib.cluster import DevCluster
 from lib.nbd_server import Server as Export
@@ -94,3 +94,13 @@ def test_a_daemon_is_displaced_only_from_its_own_address(c, tmp_path):
     running.call(ping={})
     assert 'sdc "own" is running' in rival.receive().error.message
     assert not enrol(c, secret_of(c, "sdc", "own"), SDC_KIND)[1]
+
+
+@pytest.mark.full
+def test_the_sds_of_a_server_answers_for_its_busy_agent(c, tmp_path):
+    server = Server(c, "busy", adopted=True)
+    assert not Connection(c, f"{c.dir}/sds2/state/credentials").call(agent={"op": CLAIM, "key": server.key}).error.code
+    server.accept()
+    rival = start_enrolment(c, tmp_path, secret_of(c, "server", "busy"), 9, uuid.uuid4().bytes)
+    assert 'server "busy" is running' in rival.receive().error.message
+    assert not server.call(who_am_i={}).error.code

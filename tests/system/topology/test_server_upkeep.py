@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: MIT
 """The maintenance and removal of whole servers, on real daemons. tests/unit/mdm has the leader change at each step."""
+import pathlib
 import re
 import shlex
+import signal
+import uuid
 from collections.abc import Callable
 
 import pytest
 
-from lib.access import new_session
+from lib.access import Shell, messages, new_session
 from lib.cluster import DevCluster
 from lib.load import Load
-from lib.machines import THREE_SERVERS, servers, wait_known
+from lib.machines import THREE_SERVERS, operation, servers, wait_known, wait_state
 from lib.native_api import Native, problem
+from lib.nbd_server import Server as Export
 from lib.snapshots import refused
 from lib.wait import wait_until
 
@@ -109,7 +113,52 @@ def test_servers_leave_until_the_data_needs_the_rest(make_cluster: Make) -> None
     follow(c, refused(c, "server", "remove", max(servers(c))))
     first, second = sorted((name for name, server in servers(c).items() if not server["mdm"]), reverse=True)
     remove(first)
+    operations = len(c.ashlar("operation", "list")["operations"])
     assert "fault unit" in refused(c, "server", "remove", second, "--wait")
-    assert c.ashlar("operation", "list")["operations"][-1]["state"] == "failed"
+    assert len(c.ashlar("operation", "list")["operations"]) == operations
     c.ashlar("wait", "healthy", "--timeout", "50")
     load.end()
+
+
+@pytest.mark.full
+def test_a_removal_that_cannot_succeed_is_refused_at_once(make_cluster: Make) -> None:
+    c = make_cluster("--servers", "--mdm", "1", "--sds", "2", "--pgs", "16", "--device-size", "256MiB")
+    c.volume("v", "8MiB")
+    wait_known(c)
+    for options in ((), ("--dry-run",)):
+        assert "fault unit" in refused(c, "server", "remove", "host2", *options)
+    c.ashlar("server", "enter-maintenance", "host2")
+    assert "fault unit" in refused(c, "server", "remove", "host2", "--wait")
+    assert c.ashlar("sds", "show", "sds2")["maintenance"] == "instant"
+
+
+@pytest.mark.full
+def test_a_removal_spares_a_client_that_is_looking_for_the_leader(make_cluster: Make) -> None:
+    c = make_cluster("--servers", "--sds", "4", "--pgs", "16", "--device-size", "256MiB", "--secure")
+    guid = uuid.uuid4()
+    c.ashlar("sdc", "add", "guest", "--guid", str(guid))
+    token = c.ashlar("token", "create", "--kind", "sdc", "--name", "guest")["token"]
+    state = f"{c.logs}/guest"
+    Shell(c)("security", "join", "--token-file", "-", "--state-dir", state, "--guid", str(guid), stdin=token)
+    c.ashlar("volume", "create", "v", "--size", "8MiB")
+    c.ashlar("volume", "map", "v", "guest")
+    c.env, own = c.env | {"ASHLAR_CREDENTIALS": "", "ASHLAR_MACHINE": "host4"}, c.env
+    export = Export(c, "guest", ["v"], "--guid", str(guid), "--state-dir", state)
+    c.env = own
+    try:
+        def is_recorded() -> bool:
+            c.ashlar("mdm", "backup", f"{c.logs}/state")
+            trailer = messages()["pb.SnapshotTrailer"].FromString(pathlib.Path(c.logs, "state").read_bytes()[12:])
+            return any(each.key and each.id == sdc for each in trailer.secrets.servers.daemons)
+
+        sdc = c.ashlar("sdc", "show", "guest")["id"]
+        wait_until("the client's record", 30, is_recorded)
+        export.proc.send_signal(signal.SIGSTOP)
+        c.ashlar("mdm", "transfer")
+        number = c.ashlar("server", "remove", "host4")["id"]
+        wait_until("the revocation to wait", 10, lambda: "new MDM leader" in str(operation(c, number)["waiting"]))
+        export.proc.send_signal(signal.SIGCONT)
+        assert "it is still running" in str(wait_state(c, number, "succeeded"))
+        export.connect("v").pwrite(bytes(512), 0)
+    finally:
+        export.proc.kill()

@@ -183,6 +183,24 @@ static void a_repeated_entry_checks_again_and_undoes_nothing(void **state)
 	rack_close();
 }
 
+static unsigned steps_to_loss;
+
+static void lose_mdm3_soon(void)
+{
+	rack.mdm_down[2] |= !steps_to_loss || !--steps_to_loss;
+}
+
+/* An MDM that has just died still counts as reachable for a second. */
+static void a_repeated_entry_waits_for_current_reports(void **state)
+{
+	open_with_nodes(3);
+	complete(OP(ENTER_MAINTENANCE), "host2", false);
+	steps_to_loss = 5;
+	rack.each_step = lose_mdm3_soon;
+	assert_int_equal(start(OP(ENTER_MAINTENANCE), "host2", false), ASH_E_IN_USE);
+	rack_close();
+}
+
 static void only_the_exit_ends_the_hold(void **state)
 {
 	uint64_t node = open_with_nodes(3);
@@ -244,6 +262,7 @@ int main(void)
 		cmocka_unit_test(a_server_that_the_quorum_needs_is_refused),
 		cmocka_unit_test(an_entry_that_becomes_unsafe_is_undone),
 		cmocka_unit_test(a_repeated_entry_checks_again_and_undoes_nothing),
+		cmocka_unit_test(a_repeated_entry_waits_for_current_reports),
 		cmocka_unit_test(only_the_exit_ends_the_hold),
 		cmocka_unit_test(a_node_that_was_drained_before_stays_drained),
 		cmocka_unit_test(a_removal_does_not_weaken_the_quorum),

@@ -12,6 +12,7 @@
 
 /* After this timeout, the previous inventory of an agent is used. */
 #define AGENT_INSPECT_MS 8000
+#define HOLDER_RECONNECT_MS 5000 /* after which a running daemon has found a new leader */
 
 #define AGENT_VERB(name) PB__AGENT_VERB__VERB_##name
 #define AGENT_POLL_MS 5000 /* the leader holds a poll for so long */

@@ -327,6 +327,9 @@ static struct step_verdict revoke(const struct step_context *x)
 			"it is still running; after stopping it, run `ashlar security revoke "
 			"--kind %s --name %s`",
 			ash_identity_kind_name(holder->kind), mdm_credential_name(x->st, holder));
+	if (!leaves_with_server(x, holder) &&
+	    svc_now(x->svc) < agents_of(x->svc)->since_ns + HOLDER_RECONNECT_MS * SVC_MS)
+		return VERDICT(WAIT, "it may be looking for the new MDM leader");
 	which.key = holder->key;
 	which.kind = holder->kind;
 	which.name = holder->name;

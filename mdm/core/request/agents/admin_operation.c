@@ -11,6 +11,7 @@
 #include "mdm/core/control/agents/agents.h"
 #include "mdm/core/control/agents/disk_guard.h"
 #include "mdm/core/control/agents/operations.h"
+#include "mdm/core/request/admin.h"
 #include "mdm/core/request/agents/svc_operation.h"
 #include "mdm/core/state/gate.h"
 
@@ -84,7 +85,7 @@ static struct ash_error resolve_maintenance(struct mdm_service *svc, Pb__Command
 	return ash_failed(&err) ? err : check_step(svc, cmd->operation->plan, 0);
 }
 
-/* The hold checks again, so only a refusal needs current reports. */
+/* A new hold checks again, so only a refusal and a repeated entry need current reports. */
 struct ash_error admin_operation_check(const struct svc_call *call, bool *ret_wait)
 {
 	const Pb__CmdOperation *c = call->cmd->operation;
@@ -93,7 +94,7 @@ struct ash_error admin_operation_check(const struct svc_call *call, bool *ret_wa
 
 	if (c->op == OP(ENTER_MAINTENANCE))
 		err = operation_check_entry(call->svc, c->plan, call->asked_ns, &wait);
-	*ret_wait |= wait && ash_failed(&err);
+	*ret_wait |= wait && (ash_failed(&err) || c->plan->steps[0]->kind != ASH_STEP(BEGIN_HOLD));
 	return err;
 }
 
@@ -198,6 +199,27 @@ static bool awaits_agent(struct mdm_service *svc)
 	return false;
 }
 
+/* The steps check again, but by then the command has succeeded, and a maintenance has ended. */
+static struct ash_error check_sds_removals(struct mdm_service *svc, const Pb__Operation *plan)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < plan->n_steps && !ash_failed(&err); i++) {
+		struct step_verdict v;
+
+		if (plan->steps[i]->kind != ASH_STEP(REMOVE_SDS))
+			continue;
+		v = operation_judge(svc, plan, plan->steps[i], false);
+		if (!v.request)
+			continue;
+		err = svc_resolve(svc, v.request->admin, v.request->admin->command);
+		if (!ash_failed(&err))
+			err = admin_foresee_removal(svc, v.request->admin->command);
+		ash_pb_free(v.request);
+	}
+	return err;
+}
+
 static void start_removal(struct svc_call *call)
 {
 	struct ash_error err;
@@ -210,6 +232,8 @@ static void start_removal(struct svc_call *call)
 				    : svc_not_leader(call->svc);
 	if (!ash_failed(&err))
 		err = mdm_check(call->svc->st, call->cmd);
+	if (!ash_failed(&err))
+		err = check_sds_removals(call->svc, call->cmd->operation->plan);
 	call->poll = NULL;
 	call->give_up = svc_give_up;
 	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;

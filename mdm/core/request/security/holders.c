@@ -9,7 +9,6 @@
 
 #define ANSWER_MS 3000
 #define UNPROMPTED_MS 7000 /* a gateway or replication daemon sends a request every 5 s */
-#define RECONNECT_MS 5000  /* after which every holder has found a new leader */
 #define HOLDERS_MAX (ASH_AGENT_ROLES + 1)
 
 /* @other_machine: known from the machine ids, whatever the addresses are. */
@@ -38,8 +37,10 @@ static struct holders find(const struct mdm_state *st, const Pb__Credential *nex
 	add(&h, mdm_credential_previous(st, next));
 	h.agent = ash_identity_is_agent(next->kind) ? mdm_agent_named(st, next->name) : NULL;
 	h.other_machine = h.agent && !mdm_bytes_equal(&h.agent->uuid, &next->uuid);
-	for (size_t i = 0; h.agent && h.agent->client && i < h.agent->n_daemons; i++)
-		add(&h, mdm_daemon_credential(st, h.agent->daemons[i]));
+	/* A server's daemons answer for its agent, which a disk or an order can keep busy. */
+	if (h.agent && (h.agent->client || h.other_machine))
+		for (size_t i = 0; i < h.agent->n_daemons; i++)
+			add(&h, mdm_daemon_credential(st, h.agent->daemons[i]));
 	return h;
 }
 
@@ -56,7 +57,9 @@ static bool is_beside(const struct mdm_session *s, const struct svc_call *call)
 static bool is_rival(const struct holders *h, const struct mdm_session *s,
 		     const struct svc_call *call)
 {
-	if (!h->other_machine && is_beside(s, call))
+	bool stays_valid = h->agent && !h->agent->client && s->identity.kind != ASH_ID_SERVER;
+
+	if ((!h->other_machine || stays_valid) && is_beside(s, call))
 		return false;
 	for (size_t i = 0; i < h->count; i++)
 		if (!memcmp(h->of[i]->key.data, s->identity.key, ASH_KEY_BYTES))
@@ -80,7 +83,8 @@ uint64_t holders_ask(const struct svc_call *call)
 	struct mdm_service *svc = call->svc;
 	const struct holders h = find(svc->st, next);
 	bool slow = next->kind == ASH_ID_GATEWAY || next->kind == ASH_ID_SDR;
-	uint64_t now = svc_now(svc), until_ns = agents_of(svc)->since_ns + RECONNECT_MS * SVC_MS;
+	uint64_t now = svc_now(svc),
+		 until_ns = agents_of(svc)->since_ns + HOLDER_RECONNECT_MS * SVC_MS;
 	bool connected = h.agent && h.other_machine && agent_is_connected(svc, h.agent);
 
 	if (h.agent) {

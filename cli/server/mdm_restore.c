@@ -56,6 +56,36 @@ static struct ash_error check_server(char ret_address[CLI_RESTORE_ADDRESS_TEXT])
 	return ash_error_ok();
 }
 
+/* It has more than the backup, and no agent would replace its state afterwards. */
+static struct ash_error check_no_survivor(const struct cli_args *a)
+{
+	ash_auto_free char *mdms = server_setting("agent", "ASHLAR_MDM");
+	const struct ash_state_dir agent_dir = {.path = SERVER_AGENT_DIR, .flag = ""};
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+	char members[IDENTITY_BYTES], *rest = members;
+
+	if (ash_state_read(&agent_dir, SERVER_MEMBERS_FILE, members, sizeof(members)).code)
+		rest = mdms;
+	query.what = (char *)"mdm";
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	for (const char *address; (address = strsep(&rest, ",\n"));) {
+		struct cli_args step = cli_within(a, ASK_MS);
+		struct ash_error err;
+		cli_auto_reply Pb__Reply *reply =
+			*address ? cli_ask(&step, address, &req, true, &err) : NULL;
+
+		if (reply && reply->r_case == PB__REPLY__R_QUERY && reply->query->n_mdms)
+			return ash_error_make(
+				ASH_E_EXISTS,
+				"the MDM at %.64s still has its state; see `ashlar mdm recover --help`. If that state is damaged or outdated, stop ashlar-mdm there, and move the contents of " MDM_DIR
+				" away",
+				address);
+	}
+	return ash_error_ok();
+}
+
 static struct ash_error check_mdms_are_lost(const struct cli_args *a)
 {
 	struct cli_args step = cli_within(a, ASK_MS);
@@ -72,7 +102,7 @@ static struct ash_error check_mdms_are_lost(const struct cli_args *a)
 			ASH_E_EXISTS,
 			"this server's MDM still has its state; start the other MDMs, or see `ashlar mdm recover --help`. If that state is damaged or outdated, stop ashlar-mdm, and move the contents of " MDM_DIR
 			" away");
-	return ash_error_ok();
+	return check_no_survivor(a);
 }
 
 static struct ash_error check_key(const char *path, const Pb__MdmBackupFile *file)

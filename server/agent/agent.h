@@ -17,6 +17,8 @@
  * @bundle: the last support bundle, until it has been fetched.
  * @located: the helper's last answer about a path.
  * @backup: the header of the stored MDM backup, or NULL. @backup_error: of the last offer.
+ * @backup_changed_ns: the change time of its file when that was read. @backup_due_ns: the next
+ * read.
  */
 struct agent {
 	const char *state_dir, *configured_mdms;
@@ -27,6 +29,7 @@ struct agent {
 	uint8_t disk_names[ASH_DIGEST_BYTES];
 	Pb__AgentResult *bundle, *located;
 	Pb__MdmBackupHeader *backup;
+	uint64_t backup_changed_ns, backup_due_ns;
 	struct ash_error backup_error;
 };
 
@@ -43,8 +46,8 @@ void agent_inspect_due(struct agent *agent);
 Pb__AgentResult *agent_execute(struct agent *agent, const Pb__AgentOrder *order);
 
 /* mdm_backup.c */
-/* Sets agent->backup from the file. */
-void agent_read_backup(struct agent *agent);
+/* Sets agent->backup from the file, if that has changed or was last read long ago. */
+void agent_verify_backup(struct agent *agent);
 /* Fetches and stores the backup that the leader offers. */
 void agent_fetch_backup(struct agent *agent, const Pb__MdmBackupPart *offer);
 

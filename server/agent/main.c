@@ -128,6 +128,7 @@ static void turn(void *arg)
 	Pb__Reply *reply;
 
 	agent_inspect_due(agent);
+	agent_verify_backup(agent);
 	poll.version = (char *)ASHLAR_VERSION;
 	poll.inventory = agent->reported ? NULL : agent->inventory;
 	poll.result = l->result;
@@ -172,7 +173,6 @@ static struct ash_error run(void)
 		    .code)
 		*l.agent.members = '\0';
 	use_members(&l.agent);
-	agent_read_backup(&l.agent);
 	ash_daemon_block_signals();
 	ash_daemon_serve(0, turn, &l);
 	ash_pb_free(l.result);

@@ -2,13 +2,17 @@
 /* Keeps the leader's latest backup of the MDM state. The agent cannot read its secrets. */
 #include <errno.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "common/base/clean.h"
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/base/pb.h"
 #include "common/io/host/file.h"
 #include "common/tls/mdm_backup.h"
 #include "server/agent/agent.h"
+
+#define VERIFY_NS 900000000000ull /* for damage that leaves the change time alone */
 
 static const char *backup_path(const struct agent *agent, const char *suffix, char path[PATH_MAX])
 {
@@ -26,17 +30,29 @@ static Pb__MdmBackupHeader *header_of(const uint8_t *data, size_t bytes)
 	return header;
 }
 
-void agent_read_backup(struct agent *agent)
+/* 0 if the file is missing. */
+static uint64_t change_time_ns(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) ? 0 : st.st_ctim.tv_sec * 1000000000ull + st.st_ctim.tv_nsec;
+}
+
+void agent_verify_backup(struct agent *agent)
 {
 	ash_auto_free uint8_t *data = NULL;
 	char path[PATH_MAX];
+	uint64_t changed_ns = change_time_ns(backup_path(agent, "", path));
 	size_t bytes;
 
+	if (changed_ns == agent->backup_changed_ns && ash_clock_ns() < agent->backup_due_ns)
+		return;
+	agent->backup_changed_ns = changed_ns;
+	agent->backup_due_ns = ash_clock_ns() + VERIFY_NS;
 	ash_pb_free(agent->backup);
-	agent->backup =
-		ash_file_read(backup_path(agent, "", path), ASH_MDM_BACKUP_MAX_BYTES, &data, &bytes)
-			? NULL
-			: header_of(data, bytes);
+	agent->backup = ash_file_read(path, ASH_MDM_BACKUP_MAX_BYTES, &data, &bytes)
+				? NULL
+				: header_of(data, bytes);
 }
 
 static struct ash_error download(struct agent *agent, const Pb__MdmBackupPart *offer, uint8_t *data)

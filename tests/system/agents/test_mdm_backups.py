@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: MIT
 """What the leader hands to the agents. tests/system/manual/test_runbooks.py restores it with real ones."""
 import pathlib
+import socket
+
+import pytest
 
 from lib.access import SECURE, Shell, create_user, messages, new_session
 from lib.agents import POLL, Server
-from lib.client_agents import Client
+from lib.client_agents import Client, enrol
 from lib.gateway import Api
 from lib.wait import wait_until
 
-FETCH, PREFIX_BYTES = "AGENT_MDM_BACKUP", 40
+FETCH, PREFIX_BYTES, SCRIPT_KIND = "AGENT_MDM_BACKUP", 40, 5
 
 
 def fetch(server, held, key_id=""):
@@ -62,3 +65,32 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     importing = "--state-dir", tmp_path / "state", "--import-backup", tmp_path / "backup"
     assert "give --recovery-key or --new-ca" in c.run(*importing, program="ashlar-mdm").stderr
     assert "imported map version" in c.run(*importing, "--recovery-key", key, program="ashlar-mdm").stdout
+
+
+def stamp_of(c, file):
+    c.ashlar("mdm", "backup", file)
+    secrets = messages()["pb.SnapshotTrailer"].FromString(file.read_bytes()[12:]).secrets
+    return secrets.mdm_backups.stamps[-1], secrets.access.syslog[0].audit_seq
+
+
+@pytest.mark.full
+def test_scripts_are_secret_and_forwarding_outdates_no_backup(make_cluster, tmp_path):
+    c = make_cluster(*SECURE, "--mdm", "1", "--pgs", "32")
+    server = Server(c, "keeper", adopted=True)
+    server.accept()
+    token = c.ashlar("token", "create", "--kind", "script", "--name", "nightly", "--role", "SuperUser")["token"]
+    assert not enrol(c, bytes.fromhex(token.split(".")[3][:32]), SCRIPT_KIND)[1]
+    with socket.socket(type=socket.SOCK_DGRAM) as sink:
+        sink.bind(("127.0.0.1", 0))
+        c.ashlar("syslog", "add", f"127.0.0.1:{sink.getsockname()[1]}", "--protocol", "udp")
+        _, _, first = fetch(server, {})
+        public = messages()["pb.SnapshotTrailer"].FromString(first.public_trailer).secrets.security.credentials
+        assert "keeper" in [each.name for each in public]
+        assert not [each for each in public if each.name == "nightly" or each.role or each.token_hash]
+
+        def forward(name):
+            _, sent = stamp_of(c, tmp_path / "whole")
+            c.ashlar("volume", "create", name, "--size", "8MiB")
+            wait_until("the forwarding", 60, lambda: stamp_of(c, tmp_path / "whole")[1] > sent)
+            return stamp_of(c, tmp_path / "whole")[0]
+        assert forward("a") == forward("b") == forward("c")

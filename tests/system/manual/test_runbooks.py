@@ -193,6 +193,33 @@ def test_the_agents_complete_a_restore(m):
     assert_whole(m)
 
 
+def test_a_restore_on_the_tie_breaker_from_an_outdated_backup(m):
+    m.follow("Backing up the MDM state")
+    wait_for_backups(m)
+    old = m.path(1, BACKUP).read_bytes()
+    m.run(1, "echo 'correct horse' | ashlar user create later --role Monitor")
+    wait_for_backups(m, unlike=old)
+
+    newest = m.path(1, BACKUP).read_bytes()
+    m.path(2, BACKUP).unlink()
+    m.path(4, BACKUP).write_bytes(newest[:-1])
+    for host in (2, 4):
+        wait_until("the repair of a backup", 60, lambda host=host: m.path(host, BACKUP).exists()
+                   and m.path(host, BACKUP).read_bytes() == newest)
+    assert not m.path(1, f"{BACKUP}.previous").exists()
+
+    m.destroy_mdms(1, 2)
+    assert "the MDM at 10.0.0.3:6611 still has its state" in refusal(m, 1, f"{RESTORE} --apply")
+    m.destroy_mdms(3)
+    newest = m.path(1, BACKUP).read_bytes()  # each new leader takes one
+    m.path(3, "var/lib/old").write_bytes(old)
+    m.path(3, "var/lib/prod.key").write_bytes(m.path(1, "var/lib/prod.key").read_bytes())
+    assert m.run(3, f"{RESTORE} --backup /var/lib/old --accept-outdated-backup --apply").endswith("healthy")
+    assert m.path(1, f"{BACKUP}.previous").read_bytes() == newest
+    m.run(3, "systemctl restart ashlar-mdm ashlar-agent")
+    assert_whole(m)
+
+
 def test_a_restore_without_the_recovery_key(m):
     wait_for_backups(m)
     m.destroy_mdms(1, 2, 3)

@@ -67,6 +67,15 @@ ProtobufCBinaryData mdm_pack_map(const struct mdm_state *st)
 	return out;
 }
 
+/* Its progress changes with every event and audit record. */
+static Pb__SyslogTarget *without_progress(const Pb__SyslogTarget *target)
+{
+	Pb__SyslogTarget *out = ash_pb_clone(target);
+
+	out->event_seq = out->audit_seq = 0;
+	return out;
+}
+
 ProtobufCBinaryData mdm_pack_essentials(const struct mdm_state *st)
 {
 	const Pb__Secrets *all = st->secrets;
@@ -77,12 +86,16 @@ ProtobufCBinaryData mdm_pack_essentials(const struct mdm_state *st)
 	Pb__Backups backups = PB__BACKUPS__INIT;
 	Pb__Targets targets = PB__TARGETS__INIT;
 	Pb__Access access = PB__ACCESS__INIT;
+	ProtobufCBinaryData out;
 
 	security.n_tokens = security.backup_ca.len = 0; /* a restore discards both */
 	own.lock = mdm_automatic_backups(st)->lock;
 	if (all->access) {
 		access = *all->access;
 		access.n_audit = 0;
+		access.syslog = ash_xcalloc(access.n_syslog + 1, sizeof(void *));
+		for (size_t i = 0; i < access.n_syslog; i++)
+			access.syslog[i] = without_progress(all->access->syslog[i]);
 	}
 	if (all->replication) {
 		replication.identity = all->replication->identity;
@@ -106,7 +119,11 @@ ProtobufCBinaryData mdm_pack_essentials(const struct mdm_state *st)
 	chosen.backups = &backups;
 	chosen.targets = &targets;
 	chosen.agents = all->agents;
-	return mdm_pack_trailer(&chosen);
+	out = mdm_pack_trailer(&chosen);
+	for (size_t i = 0; i < access.n_syslog; i++)
+		ash_pb_free(access.syslog[i]);
+	free(access.syslog);
+	return out;
 }
 
 /* Scripts are left out, because nothing vouches for these records and a script has a role. */

@@ -231,6 +231,7 @@ def test_wear_in_the_output_of_smartctl(box: Sandbox) -> None:
              (smartctl_output("INTEL SSDSC2KB960G8", (233, 88, 0)), (1, 12, "")),
              (smartctl_output("WDC WDS100T2B0A-00SM50", (230, 2, 0)), (1, 0, "")),  # it counts up
              (smartctl_output("TS256GSSD370S", (169, 0, 0), (177, 100, 0)), (1, 100, "")),
+             (smartctl_output("SH9MST6D16GJSI01", (202, 90, 0), (231, 40, 0)), (1, 60, "")),  # the worse one counts
              (smartctl_output("An unknown SSD", (177, 2, 0), (233, 2, 0)), (1, 0, "")),
              (smartctl_output("CT1000MX500SSD1", (202, 1, 1)), (2, 99, "Percent_Lifetime_Remain"))]
     for number, (output, _) in enumerate(cases):

@@ -332,6 +332,16 @@ def test_a_second_server_on_the_socket_fences_nothing(cluster):
     client.write(0, bytes(512))
 
 
+def test_a_server_that_takes_no_lock_is_not_fenced(cluster):
+    """As one of release 0.6.0."""
+    server = serve(cluster, "unlocked")
+    client = vhost.Client(server.socket("unlocked"))
+    os.unlink(server.socket("unlocked") + ".lock")
+    done = cluster.run("vhost", "unlocked", "--socket", server.socket("unlocked"))
+    assert done.returncode == 1 and "in use" in done.stderr
+    client.write(0, bytes(512))
+
+
 @pytest.mark.full
 def test_an_idle_server_sleeps(cluster):
     server = serve(cluster, "idle")

@@ -106,28 +106,19 @@ def purge(soak):
     purge_volume(soak, soak.rng.choice(soak.model.retained))
 
 
-@action(when=lambda soak: "slip" not in soak.state and not {"full", "drain"} & soak.faults.keys())
-def slip(soak):
-    """Deletes a volume that is kept only while there is room."""
-    name, data = soak.model.new_name("slip"), soak.rng.randbytes(MIB)
-    soak.model.private.add(name)
-    soak.ashlar("volume", "create", name, "--size", "1MiB", "--pool", "pool1")
-    disk = Disk(soak, Volume(name, bytes(MIB)))
-    disk.complete("a write", disk.handle.aio_pwrite(data, 0))
+@action(when=lambda soak: not {"full", "drain"} & soak.faults.keys())
+def undo_a_slip(soak):
+    """A purgeable volume returns with its data, or an event says that it has given way."""
+    volume = Volume(soak.model.new_name("slip"), soak.rng.randbytes(MIB))
+    soak.model.private.add(volume.name)
+    soak.ashlar("volume", "create", volume.name, "--size", "1MiB", "--pool", "pool1")
+    disk = Disk(soak, volume)
+    disk.complete("a write", disk.handle.aio_pwrite(volume.data, 0))
     disk.flush()
     disk.detach()
     soak.ashlar("pool", "set", "pool1", "--undelete-purgeable", "on")
-    soak.ashlar("volume", "delete", name)
+    soak.ashlar("volume", "delete", volume.name)
     soak.ashlar("pool", "set", "pool1", "--undelete-retention", "7d")
-    soak.state["slip"] = Volume(name, data)
-
-
-@action(0.3, when=lambda soak: "slip" in soak.state and not {"full", "drain"} & soak.faults.keys())
-@check_empty
-def undo_slip(soak):
-    """It returns with its data, or an event says that it has given way."""
-    if not (volume := soak.state.pop("slip", None)):
-        return
     if volume.name in {v["name"] for v in soak.query("volume", "list-deleted")["deleted_volumes"]}:
         soak.ashlar("volume", "undelete", volume.name)
         disk = Disk(soak, volume)

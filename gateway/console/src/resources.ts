@@ -269,6 +269,7 @@ export const JOIN_TOKEN = {
   styles: {
     name: { label: "Name of the holder", none: "Any new SDS, client or server", hint: "" },
     uses_left: { label: "Uses" },
+    replace: { label: "Displace a running holder" },
   },
   dialogs: {},
 } satisfies Resource;

@@ -4,7 +4,7 @@ import { Alerts } from "../alerts";
 import { bytes, count, plural, rate } from "../format";
 import { Charts } from "../history";
 import { isSnapshot, poolLabel, sdsState, type Cluster, type PageProps } from "../model";
-import { Card, Item, Link } from "../widgets";
+import { Card, Item, Link, Message } from "../widgets";
 import { DataMovement } from "./movement";
 import { PoolUsage } from "./pools";
 
@@ -98,6 +98,14 @@ export function Dashboard({ cluster }: PageProps) {
   return (
     <>
       <Alerts cluster={cluster} />
+      {cluster.status.mdm_backup?.recovery_key_id === null && (
+        <p class="notice warn">
+          <Message
+            text="The automatic MDM backups lack the users and keys. Run `ashlar mdm recovery-key FILE`, and keep that
+              file outside the cluster."
+          />
+        </p>
+      )}
       <Figures cluster={cluster} />
       <div class="grid wide">
         <Card title="Pools">

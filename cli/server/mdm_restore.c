@@ -164,8 +164,8 @@ static struct ash_error stop_as_manager(void)
 
 static struct ash_error import(const struct cli_args *a)
 {
-	const char *argv[] = {"ashlar-mdm",   "--state-dir", MDM_DIR, "--import-backup",
-			      backup_path(a), "--new-ca",    NULL,    NULL};
+	const char *argv[] = {"ashlar-mdm",   "--state-dir", mdm_dir.path, "--import-backup",
+			      backup_path(a), "--new-ca",    NULL,	   NULL};
 	struct ash_error err = stop_as_manager();
 
 	if (cli_given(a, "recovery-key")) {

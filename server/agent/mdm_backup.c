@@ -113,15 +113,15 @@ static struct ash_error store(struct agent *agent, const Pb__MdmBackupPart *offe
 
 void agent_fetch_backup(struct agent *agent, const Pb__MdmBackupPart *offer)
 {
-	ash_auto_free uint8_t *data =
-		offer->total <= ASH_MDM_BACKUP_MAX_BYTES ? malloc(offer->total + 1) : NULL;
+	uint8_t *data = offer->total <= ASH_MDM_BACKUP_MAX_BYTES ? malloc(offer->total + 1) : NULL;
 	struct ash_error err = data ? download(agent, offer, data)
 				    : ash_error_make(ASH_E_CAPACITY, "the backup is too large");
 
-	if (err.code == ASH_E_STALE) /* the next poll brings a newer one */
-		return;
 	if (data && !ash_failed(&err))
 		err = store(agent, offer, data);
+	free(data);
+	if (err.code == ASH_E_STALE) /* the next poll brings a newer one */
+		return;
 	if (ash_failed(&err) && strcmp(err.message, agent->backup_error.message) != 0)
 		ash_log(ASH_LOG_WARN, "event=mdm_backup_failed why=\"%s\"", err.message);
 	agent->backup_error = err;

@@ -501,6 +501,9 @@ static void maintenance_keeps_the_resync_that_writes_wait_for(void **state)
 		writes_wait_for_its_resync();
 		order_init(&o, action, a);
 		assert_int_equal(run(&s.d.c, &o.cmd), 0);
+		desk_pass(&s.d, 5000); /* no resync ends meanwhile */
+		for (uint32_t pg = 0; pg < GROUPS; pg++)
+			assert_non_null(third(row(&s.d, pg)));
 		pass(10000);
 		assert_int_equal(in_state(&s.d, 2), GROUPS);
 		desk_close(&s.d);

@@ -6,6 +6,7 @@ import nbd
 import pytest
 
 from lib.gateway import Api, metric
+from lib.migration import add_pool, migrations, start_partly
 from lib.native_api import Native
 from lib.snapshots import MIB, attached, refused, wait_space
 from lib.tenants import run_lines
@@ -115,6 +116,34 @@ def test_a_thick_volume_is_reverted_although_its_data_cannot_be_kept(c):
     assert not deleted(c)
     with attached(c, "v") as disk:
         assert disk.pread(4096, 0) == bytes(4096) and write_chunks(disk, part) == part
+
+
+def test_a_drill_is_admitted_and_its_rebuild_takes_the_space(c):
+    run_lines(c, "pool set pool1 --rebuild-grace 1s")
+    fill(c, "old", share(c, 85))
+    drill = ("drill", "run", "sds", "sds3", "--builtin", "--size", "8MiB", "--before", "1", "--max-stall", "60")
+    assert "lacks space" in refused(c, *drill, "--dry-run")
+    c.ashlar("volume", "delete", "old")
+    wait_space(c, "pool", "pool1", used=0)
+    done = c.run(*drill, timeout=150)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert not deleted(c)
+
+
+def test_a_cancelled_migration_takes_the_space(c):
+    part = share(c, 60)
+    fill(c, "v", part)
+    add_pool(c, "--pgs", "32", device_mib=256)
+    with start_partly(c, "v", "pool2", 50) as turnstile:
+        turnstile.admit_until("data to leave the source", lambda: pool(c)["used_bytes"] < 0.6 * part * MIB, 8)
+        c.ashlar("volume", "migrate", "v", "--pause")
+    assert fill(c, "old", share(c, 48), "--pool", "pool1") == share(c, 48)
+    c.ashlar("volume", "delete", "old")
+    wait_until("the space to count as free", 30, lambda: pool(c)["purgeable_bytes"] >= share(c, 47) * MIB)
+    done = c.run("volume", "migrate", "v", "--cancel")
+    assert not done.returncode and "the cancellation lacks" not in done.stdout + done.stderr
+    wait_until("the migration to end", 90, lambda: not migrations(c))
+    assert c.ashlar("volume", "show", "v")["pool"] == "pool1" and not deleted(c)
 
 
 def test_a_promised_volume_does_not_give_way(c):

@@ -52,7 +52,9 @@ Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool)
 	Pb__CapacityUse use = PB__CAPACITY_USE__INIT;
 
 	if (!pool->table) {
-		use.used = ledger_account(svc, pool).taken;
+		struct ledger_account a = ledger_account(svc, pool);
+
+		use.used = ledger_lasting(&a);
 		use.shards = ledger_shards(svc, pool);
 	}
 	return use;
@@ -67,9 +69,15 @@ static bool can_grow(const struct mdm_state *st, const Pb__Pool *pool)
 	return false;
 }
 
-static uint64_t open_bytes(const struct svc_dev *known)
+/* Purgeable volumes give way during a drill, as they do after a real failure. */
+static uint64_t open_bytes(struct mdm_service *svc, const Pb__Pool *pool,
+			   const struct svc_dev *known)
 {
-	return known->stats.free - MIN(known->stats.free, known->stats.kept);
+	uint64_t purgeable = svc_pool(svc, pool->id)->ledger.purge.bytes / pool->pg_count *
+			     known->ledger.pgs[ASH_REPLICA_IN_SYNC];
+	uint64_t free = known->stats.free + MIN(purgeable, known->stats.used);
+
+	return free - MIN(free, known->stats.kept);
 }
 
 /* ---------------------------------------------------------------- before the fault */
@@ -118,7 +126,8 @@ static uint64_t shortage_of(struct mdm_service *svc, const Pb__Pool *pool, const
 	uint64_t needed = replicas * (now_bytes - then_bytes) + moving_bytes +
 			  dev->capacity / 100 * START_PCT;
 
-	return howmany(needed - MIN(needed, open_bytes(known)), MAX(replicas, 1)) * pool->pg_count;
+	return howmany(needed - MIN(needed, open_bytes(svc, pool, known)), MAX(replicas, 1)) *
+	       pool->pg_count;
 }
 
 /* The largest shortage of a remaining device. */
@@ -126,7 +135,7 @@ static uint64_t device_shortage(struct mdm_service *svc, const Pb__Drill *d, con
 				const struct ledger_account *a, bool rebuilds)
 {
 	/* A replica that moves back takes its space until it has been deleted. */
-	uint64_t moving_bytes = rebuilds ? a->taken / pool->pg_count : 0;
+	uint64_t moving_bytes = rebuilds ? ledger_lasting(a) / pool->pg_count : 0;
 	uint64_t pg_bytes = a->limits.pg_bytes, most = 0;
 
 	if (rebuilds)
@@ -145,7 +154,7 @@ static uint64_t headroom_bytes(const Pb__Pool *pool, const struct ledger_account
 	uint64_t replicas = (uint64_t)pool->pg_count * ash_pool_replicas(pool);
 
 	return a->limits.capacity / 100 * START_PCT +
-	       a->taken / replicas * MIN(a->limits.present.devices, replicas);
+	       ledger_lasting(a) / replicas * MIN(a->limits.present.devices, replicas);
 }
 
 static struct ash_error check_pool(struct mdm_service *svc, const Pb__Drill *d,
@@ -255,7 +264,7 @@ static bool is_filling(struct mdm_service *svc, const Pb__Drill *d, const Pb__Po
 		uint64_t drop = l.pg_bytes - MIN(l.pg_bytes, then_bytes);
 
 		if (dev->pool == pool->id && known->reported && !mdm_drill_hits(d, dev) &&
-		    open_bytes(known) <
+		    open_bytes(svc, pool, known) <
 			    drop * e->pgs[ASH_REPLICA_IN_SYNC] + dev->capacity / 100 * STOP_PCT)
 			return true;
 	}
@@ -280,7 +289,7 @@ static bool needs_target(struct mdm_service *svc, const Pb__Drill *d, const Pb__
 	struct ledger_account a = ledger_account(svc, pool);
 
 	whole = a.limits.configured.writable;
-	taken = a.taken + claim.bytes;
+	taken = ledger_lasting(&a) + claim.bytes;
 	if (taken > whole)
 		return false;
 	if (claim.volume &&

@@ -20,14 +20,14 @@ struct ash_error ledger_check_cancellation(struct mdm_service *svc, const Pb__Vo
 		    (pool != source && pool->id != ash_pool_sealing(source).shard_pool))
 			continue;
 		then = ledger_account_if(svc, pool, &back, NULL);
-		if (then.taken > then.limits.capacity &&
+		if (ledger_lasting(&then) > then.limits.capacity &&
 		    then.taken > ledger_account(svc, pool).taken)
 			return ash_error_make(
 				ASH_E_CAPACITY,
 				"the cancellation lacks %s in storage pool \"%s\": %s; or withdraw it with "
 				"`ashlar volume migrate %s --pool %s`",
-				rounded(then.taken - then.limits.capacity).text, pool->name,
-				room_advice(svc->st, pool->id), vol->name,
+				rounded(ledger_lasting(&then) - then.limits.capacity).text,
+				pool->name, room_advice(svc->st, pool->id), vol->name,
 				mdm_name(svc->st, PB__KIND__KIND_POOL, m->target));
 	}
 	return ash_error_ok();

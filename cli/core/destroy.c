@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: MIT
 #include "cli/core/destroy.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/core/terminal.h"
+#include "cli/server/agents.h"
 #include "cli/snapshot/losses.h"
 #include "common/base/clean.h"
+#include "common/map/classes.h"
 
 #define OPTION_BYTES 40
+#define QUERY_MS 3000 /* a note is not worth more of the command's time */
 
 bool cli_row_is_for(const struct ash_destructive *row, const struct cli_verb *verb)
 {
@@ -98,7 +103,64 @@ static struct ash_error ask(struct cli_args *a, const struct ash_destructive *ro
 
 /* ---------------------------------------------------------------- the notes */
 
-static void put_undo_command(FILE *out, const struct cli_args *a, const char *command)
+static void put_rate(FILE *out, const char *option, uint64_t bytes_per_s)
+{
+	if (bytes_per_s % 1024)
+		fprintf(out, " --%s %" PRIu64 "B/s", option, bytes_per_s);
+	else if (bytes_per_s)
+		fprintf(out, " --%s %" PRIu64 "KiB/s", option, bytes_per_s / 1024);
+}
+
+/* The options that make the mapping again as it is now. NULL if the MDM does not show it. */
+static char *mapping_options(const struct cli_args *a)
+{
+	struct cli_args step = *a;
+	struct ash_error err;
+	cli_auto_reply Pb__Reply *reply = NULL;
+	const Pb__Mapping *m = NULL;
+	const Pb__Volume *vol;
+	const Pb__Map *map;
+	char *text = NULL;
+	Pb__Limits limits;
+	size_t bytes;
+	FILE *out;
+
+	step.deadline_ms = cli_now_ms() + MIN(a->timeout_ms / 2, QUERY_MS);
+	reply = cli_query_volume(&step, "map", cli_text(a, "volume"), &err);
+	map = reply ? reply->query->map : NULL;
+	vol = map ? cli_volume_named(map, cli_text(a, "volume")) : NULL;
+	for (size_t i = 0; vol && i < map->n_mappings; i++)
+		if (map->mappings[i]->volume == vol->id &&
+		    !strcmp(cli_sdc_name(map, map->mappings[i]->sdc), cli_text(a, "sdc")))
+			m = map->mappings[i];
+	if (!m)
+		return NULL;
+	out = open_memstream(&text, &bytes);
+	if (!out)
+		abort();
+	fprintf(out, "%s%s", m->read_only ? " --read-only" : "", m->shared ? " --shared" : "");
+	if (m->probe)
+		fprintf(out, " --probe %s", m->probe == PB__MAPPING_PROBE__PROBE_ON ? "on" : "off");
+	limits = ash_limits_or_none(ash_own_limits(m));
+	/* Without any limit option, a shared mapping would inherit those of the others. */
+	if (limits.iops || m->shared)
+		fprintf(out, " --iops-limit %" PRIu64, limits.iops);
+	put_rate(out, "bandwidth-limit", limits.bytes_per_s);
+	if (limits.iops_per_gib)
+		fprintf(out, " --iops-per-gib %" PRIu64, limits.iops_per_gib);
+	put_rate(out, "bandwidth-per-gib", limits.bytes_per_s_per_gib);
+	fclose(out);
+	return text;
+}
+
+/* What the undo command needs beyond the command line. NULL if that is unknown. */
+static char *undo_options(const struct cli_args *a, const struct ash_destructive *row)
+{
+	return strcmp(row->command, "volume unmap") != 0 ? ash_xstrdup("") : mapping_options(a);
+}
+
+static void put_undo_command(FILE *out, const struct cli_args *a, const char *command,
+			     const char *options)
 {
 	fputs(" `ashlar ", out);
 	for (const char *at = command; *at; at++) {
@@ -113,10 +175,10 @@ static void put_undo_command(FILE *out, const struct cli_args *a, const char *co
 		fputs(cli_text(a, option), out);
 		at += length;
 	}
-	fputc('`', out);
+	fprintf(out, "%s`", options);
 }
 
-static void note(const struct cli_args *a, const struct ash_destructive *row)
+static void note(const struct cli_args *a, const struct ash_destructive *row, const char *options)
 {
 	if (row->kind == ASH_DESTROYS_FILE) {
 		cli_line(stderr, "ashlar: note: overwrote the file ", subject_of(a, row)->text);
@@ -124,8 +186,8 @@ static void note(const struct cli_args *a, const struct ash_destructive *row)
 	}
 	fprintf(stderr, "ashlar: note: %s %s%s", row->loses, row->undo ? "To undo: " : "",
 		row->undo ?: "This cannot be undone.");
-	if (row->undo_command)
-		put_undo_command(stderr, a, row->undo_command);
+	if (options)
+		put_undo_command(stderr, a, row->undo_command, options);
 	fputc('\n', stderr);
 }
 
@@ -134,6 +196,7 @@ int cli_run_destructive(struct cli_args *a, int (*run)(const struct cli_args *a)
 	const struct ash_destructive *row = a->json ? NULL : find_row(a);
 	struct ash_error err = ash_error_ok();
 	struct cli_losses losses = {0};
+	ash_auto_free char *options = NULL;
 	bool asks = false;
 	int code;
 
@@ -145,12 +208,14 @@ int cli_run_destructive(struct cli_args *a, int (*run)(const struct cli_args *a)
 		cli_losses_begin(a, row, subject_of(a, row), &losses);
 	if (asks)
 		err = ask(a, row, &losses);
+	else if (row->undo_command && isatty(STDERR_FILENO))
+		options = undo_options(a, row);
 	code = ash_failed(&err) ? cli_fail(a, &err) : run(a);
 	/* A command that fails may have changed some of its volumes. */
 	if (losses.before && !ash_failed(&err))
 		cli_losses_report(a, &losses, !code);
 	else if (!code && !row->asks && !asks && isatty(STDERR_FILENO))
-		note(a, row);
+		note(a, row, options);
 	cli_losses_done(&losses);
 	return code;
 }

@@ -13,6 +13,7 @@
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
+#include "mdm/core/state/tenants/tenants.h"
 
 struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force)
 {
@@ -66,6 +67,9 @@ void mdm_volume_retain_contents(struct mdm_state *st, const Pb__Volume *vol)
 		snprintf(name, sizeof(name), "%.49s-before-revert", vol->name);
 	mdm_set_string(&copy->name, name);
 	copy->contents_of = mdm_gate_enabled(st, ASH_GATE_OPERATORS) ? vol->id : 0;
+	/* A writable one would cost a volume's quota, so that a tenant could not undo a revert. */
+	copy->read_only = mdm_pool(st, vol->pool)->undelete_purgeable &&
+			  mdm_charges_snapshots(st, vol->tenant_id);
 	retain(st, copy);
 }
 

@@ -133,6 +133,26 @@ def test_a_terminal_is_told_but_not_asked(c, tmp_path):
     assert f"overwrote the file {tmp_path}/b" in typed(c, f"mdm backup {tmp_path}/b").stderr
 
 
+@pytest.mark.parametrize("options", ["--read-only --probe on --iops-limit 500 --bandwidth-limit 3MB/s",
+                                     "--shared --iops-per-gib 20 --bandwidth-per-gib 2MiB/s",
+                                     "--shared --iops-limit 0"])
+def test_a_mapping_returns_with_its_options(c, options):
+    def mappings():
+        fields = ("read_only", "shared", "probe", "limits_given")
+        return {each["sdc"]: [each[field] for field in fields] for each in c.ashlar("mapping", "list")["mappings"]}
+    run_lines(c, "volume create v --size 1MiB")
+    if "--shared" in options:
+        run_lines(c, "sdc add other --guid 6f1c2d3e-0000-4000-8000-000000000001")
+        run_lines(c, "volume map v other --shared --iops-limit 77")
+    run_lines(c, f"volume map v sdc1 {options}")
+    before = mappings()
+    slip(c, re.search("`ashlar (.*?)`", typed(c, "volume unmap v sdc1").stderr)[1])
+    assert mappings() == before
+    run_lines(c, "volume delete v --force --purge")
+    if "--shared" in options:
+        run_lines(c, "sdc remove other")
+
+
 def test_a_user_can_opt_in_to_questions(c):
     expected, line = guests(c), "snapshot delete vm1-nightly --mode whole-vtree"
     cluster = c.status()["cluster"]
@@ -179,6 +199,13 @@ def test_a_tenant_undoes_within_its_quota_and_hands_over_nothing_deleted(c):
     assert not deleted(c)
 
 
+def test_a_tenant_that_pays_for_writable_snapshots_undoes_a_revert(c):
+    t = Tenant(c, "cloud", "2MiB", "--max-volumes", "1", "--charge-snapshots", "on")
+    run_lines(t.cli, "volume create v --size 2MiB\nsnapshot create s --volume v --read-only")
+    assert "kept until" in undo(t.cli, slip(t.cli, "snapshot revert s --volume v"))
+    assert t.usage() == (1, 1, 2)
+
+
 def test_the_api_says_what_its_operations_destroy(c):
     api = Native(c)
     operations = {each["operationId"]: (method, each) for path in api.document["paths"].values()
@@ -189,3 +216,17 @@ def test_the_api_says_what_its_operations_destroy(c):
     table = pathlib.Path(ROOT, "common/attr/destructive.c").read_text()
     listed = " ".join(re.findall(r'^\t\{(?:"[a-z -]+"|NULL), "([A-Za-z ]+)", [A-Z]', table, re.M)).split()
     assert sorted(listed) == sorted(name for name, (_, each) in operations.items() if "x-destroys" in each)
+
+
+def test_an_undeleted_volume_counts_in_its_quota_again(c):
+    t = Tenant(c, "lab", "2MiB")
+    run_lines(t.cli, "volume create v --size 2MiB")
+    undo(t.cli, slip(t.cli, "volume delete v"))
+    assert t.usage() == (1, 0, 2)
+    assert refusal(t.cli, "volume create more --size 1MiB")[0] == "quota-exceeded"
+
+
+def test_deleting_a_pool_purges_nothing_of_another(c):
+    create(c, "mail")
+    run_lines(c, "volume delete mail\npool create other\npool delete other")
+    assert [each["name"] for each in deleted(c)] == ["mail"]

@@ -47,6 +47,21 @@ def test_only_a_volume_is_reverted_and_only_to_its_own_snapshot(make_cluster, pa
     assert [contents(c, name)[:4] for name in ("db", "nightly", "trial")] == [b"good", b"good", b"oops"]
 
 
+def test_replaced_data_goes_back_to_its_volume_and_not_to_that_ones_parent(make_cluster, page):
+    c = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    c.ashlar("pool", "set", "pool1", "--undelete-purgeable", "on")
+    for name in ("template", "other"):
+        c.ashlar("volume", "create", name, "--size", "4MiB")
+    c.ashlar("volume", "clone", "template", "vm")
+    write(c, "vm", (0, b"good" * MIB))
+    c.ashlar("volume", "copy", "other", "vm", "--replace")
+    c.ashlar("volume", "undelete", "vm-before-revert")
+    page.sign_in(Api(c))
+    page.go("Snapshots", "vm-before-revert")
+    page.do("Revert vm to this", confirmation="vm")
+    assert [contents(c, name)[:4] for name in ("vm", "template")] == [b"good", bytes(4)]
+
+
 def test_selected_volumes_are_snapshotted_deleted_restored_and_purged(make_cluster, page):
     c = make_cluster(*SMALL, "--mdm", "1", "--gateway")
     c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")

@@ -68,6 +68,7 @@ const remove = async (server: v1.Server) =>
     title: `Remove server ${server.name}?`,
     verb: "Remove",
     danger: true,
+    operation: "removeServer",
     text: await planOf(server),
     fields: {
       force: field.checkbox("Do not drain its SDS", { hint: "Its data has a replica less until it is rebuilt." }),

@@ -16,9 +16,12 @@ function protection(volume: v1.Volume) {
   return (volume.read_only ? "Read-only" : "Writable") + (volume.locked ? ", locked" : "");
 }
 
+/** A replacement gives the former data the volume's own parent, which never had that data. */
+const originOf = (volume: v1.Volume) => volume.contents_of_id ?? volume.parent_id;
+
 /** A revert overwrites only a volume or clone, and only with a snapshot of its own. */
 export function revertAction(cluster: Cluster, snapshot: v1.Volume, label?: string) {
-  const volume = byId(cluster.volumes, snapshot.parent_id);
+  const volume = byId(cluster.volumes, originOf(snapshot));
   if (!volume || isSnapshot(volume) || !isSnapshot(snapshot)) return undefined;
   const release = volume.publication_protocol ? "Suspend" : "Unmap";
   const blocked = mappingsOf(cluster, volume).length ? `${release} ${volume.name} first` : undefined;
@@ -30,7 +33,7 @@ export function revertAction(cluster: Cluster, snapshot: v1.Volume, label?: stri
 export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
   const policies = cluster.snapshot_policies;
   const policy = byId(policies, volume.snapshot_policy_id);
-  const children = cluster.volumes.filter((each) => each.parent_id === volume.id).reverse();
+  const children = cluster.volumes.filter((each) => originOf(each) === volume.id).reverse();
   const actions = [
     policy && action("Leave policy", "frontend", () => prompts.leavePolicy(volume, policy)),
     !volume.snapshot_policy_id &&

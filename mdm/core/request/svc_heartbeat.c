@@ -57,7 +57,7 @@ static void take_damaged(struct mdm_service *svc, struct svc_dev *dev, const Pb_
 		worn_told(svc);
 }
 
-/* While writes are deferred, only a replica has refused, and its primary has the client retry. */
+/* While writes are deferred, the client of a refused write retries it. */
 static void note_refusal(struct mdm_service *svc, struct svc_pool *p)
 {
 	if (p->ledger.purge.defers_writes)

@@ -255,8 +255,10 @@ static void undo(struct sds_op *op)
 static void refuse(struct sds_op *op)
 {
 	uint16_t status = starve_refuse(op);
+	/* No other report tells the MDM that the storage below the device is full. */
+	bool needs_purge = op->dev->space.claim && op->change.local_status == -ENOSPC;
 
-	op->dev->refused += op->ses && status == ASH_ST_NOSPACE;
+	op->dev->refused += op->ses && (status == ASH_ST_NOSPACE || needs_purge);
 	op_finish(op, status);
 }
 

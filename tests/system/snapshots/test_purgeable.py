@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Purgeable volumes count as free space, and give way before a write or a command would fail."""
 import errno
+import subprocess
 
 import nbd
 import pytest
@@ -65,6 +66,27 @@ def test_a_full_pool_is_emptied_and_filled_again(c):
             c.ashlar("volume", "delete", f"v{round_}-{i}")
         wait_space(c, "pool", "pool1", used=0)
         assert deleted(c)
+
+
+def test_it_gives_way_when_the_storage_below_a_primary_is_full(make_cluster, tmp_path):
+    """The pool's accounts show room, and no secondary is left to report a refusal."""
+    small = tmp_path / "cluster0" / "sds1"
+    small.mkdir(parents=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200M", "ashlar-test", small], check=True)
+    try:
+        c = make_cluster("--mdm", "1", "--sds", "2", "--device-size", "1GiB", "--pgs", "16")
+        for device in c.ashlar("device", "list")["devices"]:  # only data finds no room, so the device stays up
+            subprocess.run(["fallocate", "--length", "64MiB", device["path"]], check=True)
+        c.ashlar("pool", "set", "pool1", "--undelete-purgeable", "on")
+        fill(c, "old", 8)
+        c.ashlar("volume", "delete", "old")
+        c.ashlar("volume", "create", "new", "--size", "256MiB")
+        c.control("stop", "sds2")
+        with attached(c, "new") as disk:
+            assert 0 < write_chunks(disk, 256, length=MIB) < 200
+        assert not deleted(c)
+    finally:
+        subprocess.run(["umount", "-l", small], check=True)
 
 
 @pytest.mark.parametrize("c", [("--mdm", "1", "--gateway")], indirect=True)

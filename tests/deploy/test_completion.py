@@ -48,8 +48,8 @@ class Words(unittest.TestCase):
 
     def test_verbs(self):
         self.assertEqual(complete("ashlar mdm "), [
-            "add", "add-address", "backup", "list", "recover", "remove", "remove-address", "rename", "replace",
-            "restore", "set-site", "show", "switch", "transfer"])
+            "add", "add-address", "backup", "list", "recover", "recovery-key", "remove", "remove-address", "rename",
+            "replace", "restore", "set-site", "show", "switch", "transfer"])
         self.assertEqual(complete("ashlar volume re"), ["rename", "resize"])
         self.assertEqual(complete("ashlar --timeout 5 volume cr"), ["create"])
         self.assertEqual(complete("ashlar fault-set e"), ["enter-maintenance", "exit-maintenance"])  # the longest

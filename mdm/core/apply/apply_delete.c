@@ -13,7 +13,6 @@
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/tenants/tenants.h"
 
 struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force)
 {

@@ -108,5 +108,7 @@ bool mdm_tenant_sees(const struct mdm_state *st, uint64_t tenant, int kind, cons
 /* mdm_find_name() among the objects that @tenant sees. */
 void *mdm_tenant_find_name(const struct mdm_state *st, uint64_t tenant, int kind, const char *name,
 			   uint64_t domain, bool *ret_many);
+/* Whether writable snapshots count in the quotas of @tenant from their creation. */
+bool mdm_charges_snapshots(const struct mdm_state *st, uint64_t tenant);
 
 #endif

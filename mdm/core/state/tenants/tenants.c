@@ -383,3 +383,8 @@ Pb__TenantUse *mdm_tenant_use(const struct mdm_state *st, uint64_t tenant,
 		use->host_groups += mdm_draft_group_tenant(t.draft, targets->groups[i]) == tenant;
 	return use;
 }
+
+bool mdm_charges_snapshots(const struct mdm_state *st, uint64_t tenant)
+{
+	return mdm_tenant(st, tenant) && mdm_tenant(st, tenant)->charge_snapshots;
+}

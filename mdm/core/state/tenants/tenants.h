@@ -39,11 +39,6 @@ uint64_t mdm_draft_volume_tenant(const struct mdm_draft *draft, const Pb__Volume
 Pb__Migration mdm_draft_migration(const struct mdm_state *st, const struct mdm_draft *draft,
 				  const Pb__Volume *vol);
 
-static inline bool mdm_charges_snapshots(const struct mdm_state *st, uint64_t tenant)
-{
-	return mdm_tenant(st, tenant) && mdm_tenant(st, tenant)->charge_snapshots;
-}
-
 /* A platform may have handed out this snapshot or clone as a volume. See Tenant.charge_snapshots.
  */
 bool mdm_volume_is_promised(const struct mdm_state *st, const Pb__Volume *vol);

@@ -424,6 +424,12 @@ static bool is_flush_due(const struct sds_store *s)
 	       (ash_list_empty(&s->pages.write_queue) && !s->pages.spans_busy);
 }
 
+static bool has_expired_slot(const struct sds_al *al)
+{
+	return !ash_list_empty(&al->lru) &&
+	       ash_container_of(al->lru.next, struct sds_slot, lru)->changed_ns < al->expired_ns;
+}
+
 void sds_al_run(struct sds_store *s)
 {
 	struct sds_al *al = &s->al;
@@ -434,7 +440,7 @@ void sds_al_run(struct sds_store *s)
 	if (al->regions && al->evicting + LEAVE_BATCH <= most) {
 		if (batch || al->draining)
 			sweep(s, batch ? batch : LEAVE_BATCH);
-		else
+		else if (has_expired_slot(al))
 			evict_older(s, al->expired_ns, LEAVE_BATCH, &al->expiry_writes);
 	}
 	/* The leave records of a batch share one seek to the journal. */

@@ -48,7 +48,7 @@ enum sds_small_policy sds_small_policy(const struct sds_store *s, uint64_t node,
 
 bool sds_store_is_small(const struct sds_store *s, uint64_t node, uint64_t chunk)
 {
-	return sds_is_small(s, sds_index_find(s, node, chunk));
+	return s->smalls->chunks && sds_is_small(s, sds_index_find(s, node, chunk));
 }
 
 static unsigned state_after(const struct sds_store_op *op, unsigned state)

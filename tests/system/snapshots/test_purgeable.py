@@ -204,7 +204,7 @@ def test_it_gives_way_with_an_sds_down_and_a_new_leader(c):
 def test_both_apis_fill_a_pool_with_thick_volumes_again_and_again(c):
     native, scaleio, size = Native(c), Api(c), share(c, 80)
     pool_id = native.named("/pools", "pool1")["id"]
-    for _ in range(2):
+    for _ in range(6):
         made = native.post("/volumes", name="v", size_bytes=size * MIB, pool_id=pool_id, thick=True)
         with attached(c, "v") as disk:
             assert write_chunks(disk, size) == size

@@ -318,10 +318,13 @@ static bool purge_for(struct mdm_service *svc, const Pb__Command *cmd, const Pb_
 	struct ledger_purge *p = &ledger->purge;
 	unsigned streak;
 
-	/* The plan needs reports that follow the last deletion and the last purge. */
+	/*
+	 * The plan needs reports that follow the last deletion and the last purge. So does a
+	 * refusal: until then, one device may still report what the others have freed.
+	 */
 	if (count_reported(ledger, &plan->volumes) < high ||
 	    proposer_in_flight(svc, PROPOSER_PURGE) || (p->freeing && !has_reports(svc, pool)))
-		return fits_with(svc, cmd, pool, plan->most[high] + ledger_account(svc, pool).used);
+		return true;
 	if (p->freeing && fits_with(svc, cmd, pool, p->expected))
 		return true;
 	if (!high || !fits_with(svc, cmd, pool, plan->most[high] + p->expected))

@@ -42,7 +42,7 @@ static void remove_all(struct mdm_state *st, struct mdm_objects *list, const cha
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_PURGED", PB__KIND__KIND_VOLUME,
 			  first->name, "deleted volume \"%s\" was purged early: %s", first->name,
 			  why);
-	else if (first)
+	else if (list->count)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_PURGED", PB__KIND__KIND_VOLUME,
 			  first->name, "deleted volume \"%s\" and %zu more were purged early: %s",
 			  first->name, list->count - 1, why);

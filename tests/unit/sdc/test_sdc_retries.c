@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/shared/chunk_pg.h"
+#include "sdc/core/sdc_int.h"
 #include "tests/unit/sdc/core_rig.h"
 
 /* ------------------------------------------------------------ who serves */
@@ -230,6 +231,36 @@ static void test_duplicate_answers_are_ignored(void **state)
 	}
 }
 
+/* The first request has no answer for 1.5 s, while its SDS serves other reads. */
+static bool counts_as_stalled(uint8_t kind)
+{
+	struct fake_io io;
+	bool stalled;
+
+	set_hook(1, 0, FAKE_LOSE);
+	fake_submit(vol, &io, kind, 0, a, 4096);
+	for (int i = 0; i < 15; i++) {
+		fake_run(&f, 100 * FAKE_MS, NULL);
+		assert_int_equal(rd(8192, b, 4096), 0);
+	}
+	assert_false(io.done);
+	stalled = sdc_vol_stalled_ms(vol) > 1000;
+	fake_run(&f, LONG, &io.done);
+	assert_true(io.done);
+	return stalled;
+}
+
+static void test_only_changes_stall_below_the_write_minimum(void **state)
+{
+	assert_int_equal(wr(0, a, 4096), 0);
+	assert_false(counts_as_stalled(SDC_WRITE));
+	((struct ash_map_pool *)vol->pool)->write_minimum = 2;
+	assert_false(counts_as_stalled(SDC_WRITE));
+	sdc_route_row(vol, 0, NULL)->replica[1].state = ASH_REPLICA_ABSENT;
+	assert_false(counts_as_stalled(SDC_READ));
+	assert_true(counts_as_stalled(SDC_WRITE));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -247,6 +278,7 @@ int main(void)
 		RIG_TEST(test_an_impostor_gets_nothing),
 		RIG_TEST(test_used_up_paths_bring_new_epochs),
 		RIG_TEST(test_duplicate_answers_are_ignored),
+		RIG_TEST(test_only_changes_stall_below_the_write_minimum),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

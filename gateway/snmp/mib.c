@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/map/descent.h"
 #include "common/map/replicas.h"
 #include "common/map/thresholds.h"
 
@@ -12,10 +13,23 @@ static struct snmp_row scalars(struct snmp_values *values, enum mib_group group)
 	return (struct snmp_row){values, {{MIB_OBJECTS, group, 1, 0}, 4}, 2};
 }
 
-/* Column 1 is the index, which is not readable. */
-static struct snmp_row table_row(struct snmp_values *values, enum mib_group table, uint64_t index)
+/*
+ * An index has 32 bits, and each recovery of the MDM starts the low bits of ids anew. The number of
+ * recoveries therefore fills the index from its top bit down, away from the ids that count up.
+ */
+static uint32_t index_of(uint64_t id)
 {
-	return (struct snmp_row){values, {{MIB_OBJECTS, table, 1, 2, (uint32_t)index}, 5}, 3};
+	uint32_t index = (uint32_t)id, bit = 1U << 31;
+
+	for (uint64_t epoch = id >> ASH_EPOCH_SHIFT; epoch; epoch >>= 1, bit >>= 1)
+		index ^= epoch & 1 ? bit : 0;
+	return index;
+}
+
+/* Column 1 is the index, which is not readable. */
+static struct snmp_row table_row(struct snmp_values *values, enum mib_group table, uint64_t id)
+{
+	return (struct snmp_row){values, {{MIB_OBJECTS, table, 1, 2, index_of(id)}, 5}, 3};
 }
 
 static void put_truth(struct snmp_row *row, bool value)
@@ -176,7 +190,7 @@ static void put_io(struct snmp_values *values, const struct mib_cluster *c, unsi
 	bool system = o == gw_view_system(c->view);
 	uint64_t id = system ? 0 : o->id;
 	struct snmp_row row = {
-		values, {{MIB_OBJECTS, MIB_IO, 1, 3, kind, system ? 1 : (uint32_t)id}, 6}, 3};
+		values, {{MIB_OBJECTS, MIB_IO, 1, 3, kind, system ? 1 : index_of(id)}, 6}, 3};
 
 	snmp_put_text(&row, o->name);
 	for (size_t i = 0; i < sizeof(ops) / sizeof(ops[0]); i++) {

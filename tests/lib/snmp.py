@@ -13,7 +13,7 @@ USER = "-v3 -l authPriv -u monitor -a SHA-256 -A auth-secret -x AES -X priv-secr
 
 
 class Snmp:
-    def __init__(self, cluster, home):
+    def __init__(self, cluster, home, health="ok"):
         self.cluster, self.home = cluster, home
         self.port, trap_port = free_ports(2)
         cluster.env |= {"SNMP_PERSISTENT_DIR": f"{home}/persistent", "SNMPCONFPATH": str(home), "MIBS": ""}
@@ -33,7 +33,7 @@ class Snmp:
         wait_until("snmpd", 30, (home / "agentx").exists)
         self.agent = spawn(cluster, [f"{cluster.bin}/ashlar-snmp", "--agentx", f"{home}/agentx", "--interval", "1s",
                                      "--state-dir", str(token.parent)])
-        self.wait("ashlarHealth.0", "ok")
+        self.wait("ashlarHealth.0", health)
 
     def start_master(self):
         return spawn(self.cluster, ["/usr/sbin/snmpd", "-f", "-Le", "-C", "-c", f"{self.home}/master", "-I", "-smux",

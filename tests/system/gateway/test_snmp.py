@@ -93,3 +93,25 @@ def test_outages_of_snmpd_and_of_the_mdms(make_cluster, home):
     snmp.wait_trap(r"ashlarAlertCleared.*= MDM_NO_LEADER")
     wait_until("agreement", 60, lambda: agrees(cluster, snmp))
     assert not re.search(r"ashlarAlertCleared.*= SDS_DOWN\s", snmp.traps())
+
+
+@pytest.mark.full
+def test_objects_from_before_and_after_a_recovery_have_distinct_rows(make_cluster, home):
+    cluster = make_cluster(*SMALL, "--mdm", "3")
+
+    def create(prefix):
+        return {cluster.ashlar("volume", "create", f"{prefix}{n}", "--size", "1MiB")["id"]: f"{prefix}{n}"
+                for n in range(30)}
+
+    old = create("old")
+    survivor = cluster.leader()
+    cluster.control("kill", *{"mdm1", "mdm2", "tb1"} - {survivor})
+    wait_until("the leader to step down", 20, lambda: not cluster.leader())
+    cluster.ashlar("mdm", "recover", "--address", f"127.0.0.1:{cluster.data()['nodes'][survivor]['port']}")
+    new = create("new")
+    assert {number % (1 << 32) for number in new} & old.keys()
+
+    snmp = Snmp(cluster, home, health=cluster.status()["health"])
+    rows = wait_until("the volume table", 30, lambda: column(snmp.walk(), "ashlarVolumeName"))
+    assert rows == {**{str(number): name for number, name in old.items()},
+                    **{str(number - (1 << 48) + (1 << 31)): name for number, name in new.items()}}

@@ -33,6 +33,7 @@ static const struct sds_dev_events dev_events = {
 	.space_freed = op_space_again,
 	.disk_closed = op_left_back,
 	.small_policy = overlay_policy,
+	.lineage = overlay_lineage,
 	.freeing = device_freeing,
 };
 

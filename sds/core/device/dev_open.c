@@ -171,6 +171,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	sds_store_set_events(store, &events);
 	sds_store_set_floor(store, space_floor, dev);
 	sds_store_set_policy(store, s->dev_events->small_policy, dev);
+	sds_store_set_lineage(store, s->dev_events->lineage, dev);
 	sds_store_set_room(store, share_room);
 	accounts_open(dev);
 	sds_store_set_idle_ms(store, s->cfg.idle_chunk_ms);

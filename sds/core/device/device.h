@@ -185,6 +185,7 @@ struct sds_dev_events {
 	/* The disk no longer uses the memory of abandoned operations (sds_dev.left). */
 	void (*disk_closed)(struct sds_dev *dev);
 	sds_store_policy_fn *small_policy; /* its argument is the device */
+	sds_store_lineage_fn *lineage;	   /* likewise */
 	/* @dev is about to be freed. */
 	void (*freeing)(struct sds_dev *dev);
 };

@@ -452,8 +452,10 @@ void op_read_failed(struct sds_op *op, int status);
 void op_lease_again(struct sds *s); /* held reads */
 void op_tick_read(struct sds_op *op);
 void op_tick_held(struct sds_op *op, uint64_t now); /* waits for leases */
-/* The store's sds_store_policy_fn, and the enum sds_form of the operation's writes. */
+/* The store's sds_store_policy_fn and sds_store_lineage_fn, and the enum sds_form of the
+ * operation's writes. */
 enum sds_small_policy overlay_policy(void *arg, uint64_t node, uint64_t chunk);
+uint64_t overlay_lineage(void *arg, uint64_t node);
 uint8_t overlay_form(const struct sds_op *op);
 /* Whether any replica may hold the operation's chunk as a small one. */
 bool overlay_may_be_small(struct sds_op *op);

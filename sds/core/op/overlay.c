@@ -29,6 +29,14 @@ enum sds_small_policy overlay_policy(void *arg, uint64_t node, uint64_t chunk)
 	return overlay && has_memory(dev) ? SDS_SMALL_NEW : SDS_SMALL_COPIES;
 }
 
+uint64_t overlay_lineage(void *arg, uint64_t node)
+{
+	const struct sds_dev *dev = arg;
+	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, node);
+
+	return layer && layer->frozen ? layer->parent_id : 0;
+}
+
 bool overlay_may_be_small(struct sds_op *op)
 {
 	uint8_t states[ASH_CHUNK_BLOCKS];

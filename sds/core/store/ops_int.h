@@ -47,6 +47,7 @@ struct sds_jwait {
 #define SDS_X_MOVE 32768U	/* a step of a relocation */
 #define SDS_X_GROWN 65536U	/* its chunk's growth has been tried */
 #define SDS_X_OVERWRITE 131072U /* all its blocks had data */
+#define SDS_X_SWATHS 262144U	/* reads its cells with small_swath.c */
 
 /* What an operation keeps in its priv[]. */
 struct sds_opx {
@@ -63,7 +64,11 @@ struct sds_opx {
 	uint16_t lo, hi; /* READ: blocks read from the disk */
 	uint16_t at;	 /* READ: block of a single read */
 	uint16_t runs;	 /* gather: reads in flight */
-	uint64_t before_lo[SDS_BITMAP_WORDS], before_hi[SDS_BITMAP_WORDS];
+	union {
+		uint64_t before_lo[SDS_BITMAP_WORDS];
+		uint64_t wanted[SDS_BITMAP_WORDS]; /* gather: not started; bit 0 = first_block */
+	};
+	uint64_t before_hi[SDS_BITMAP_WORDS];
 };
 _Static_assert(sizeof(struct sds_opx) <= sizeof(((struct sds_store_op *)0)->priv),
 	       "an operation has room for what the store keeps");
@@ -114,18 +119,30 @@ void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status);
 void sds_queues_run(struct sds_store *s);
 void sds_ops_fail(struct sds_store *s);
 #define SDS_GATHER_READS 64U
+#define SDS_GATHER_BOUNCES 4U
+
+/* For a read of an extent across blocks that other nodes supply. */
+struct sds_bounce {
+	uint8_t *data; /* a chunk; allocated on first use */
+	bool taken;
+	uint32_t crc[ASH_CHUNK_BLOCKS];
+};
 
 struct sds_gather_read {
 	struct sds_store_op op;
 	struct sds_store_op *parent;
+	struct sds_bounce *bounce;
+	uint64_t cells[SDS_BITMAP_WORDS]; /* the parent's blocks that swaths read */
 };
 
 struct sds_gather {
 	struct sds_queue waiting, free;
 	struct sds_gather_read reads[SDS_GATHER_READS];
+	struct sds_bounce bounce[SDS_GATHER_BOUNCES];
 };
 
 void sds_gather_init(struct sds_store *s);
+void sds_gather_done(struct sds_store *s);
 void sds_gather_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_read_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_read_page_ready(struct sds_store *s, struct sds_store_op *op);

@@ -8,8 +8,10 @@
  *   small_entry.c    a chunk's entries; small_codec.c their cells
  *   small_space.c    shared extents, and when a cell may be reused
  *   small_io.c       reading and writing cells
+ *   small_swath.c    reading nearby cells of a hard disk with one request
  *   small_change.c   operations that change a small chunk, and the choice of a chunk's form
  *   small_move.c     relocation: to an extent, from one, or to other cells
+ *   small_sheaf.c    relocating the cells of several layers together
  *   small_tidy.c     the background pass that starts relocations
  *   small_recover.c  rollback and indexing at open
  *
@@ -23,6 +25,11 @@
 #define SDS_SMALL_PARTS (SDS_SMALL_BLOCKS_MAX / SDS_ENTRY_CELLS)
 #define SDS_SPARE_CELLS SDS_SMALL_BLOCKS_MAX /* that only overwrites may take */
 #define SDS_CELL_IOS 256U
+/*
+ * The device queue sees one request where a growth or a fragmented read has dozens. Together they
+ * would put a second of work ahead of labels, the journal and other volumes.
+ */
+#define SDS_HDD_REQUESTS 32U
 #define SDS_VACATED_CELLS 8192U
 #define SDS_MOVES 4U
 #define SDS_SHARED_VICTIMS (ASH_CHUNK_BLOCKS + 1) /* the list of those being emptied */
@@ -53,19 +60,20 @@ struct sds_vacated_cell {
 /* A request for the blocks [at, end) of @op. After a read error it goes block by block. */
 struct sds_cell_io {
 	struct sds_io io;
-	struct sds_store_op *op;
-	struct sds_cell first; /* of the block @at */
+	struct sds_store_op *op; /* NULL if idle */
+	struct sds_cell first;	 /* of the block @at */
 	uint16_t at, end;
 	struct sds_cell_io *next;
 };
 
-enum sds_move_kind { SDS_MOVE_GROW, SDS_MOVE_SHRINK, SDS_MOVE_CELLS };
+enum sds_move_kind { SDS_MOVE_GROW, SDS_MOVE_SHRINK, SDS_MOVE_CELLS, SDS_MOVE_SHEAF };
 
 struct sds_move {
 	struct sds_store_op op;	      /* its current step */
 	struct sds_store_op *trigger; /* of a growth: the operation that waits for it */
 	struct sds_small to;	      /* the blocks that move, and their new places */
-	uint32_t from, extent;	      /* the chunk's entry, pinned; a growth's new extent */
+	uint32_t from,
+		extent; /* the chunk's entry, pinned, or none for a sheaf; a growth's new extent */
 	uint8_t kind, step, reads;
 	bool required, contiguous, rescue, placed;
 	bool with_gaps; /* a growth writes from its first block to its last with one request */
@@ -93,7 +101,8 @@ struct sds_tidy {
 
 struct sds_smalls {
 	sds_store_policy_fn *policy;
-	void *policy_arg;
+	sds_store_lineage_fn *lineage;
+	void *policy_arg, *lineage_arg;
 	uint64_t chunks, parts, cells; /* in use */
 	struct ash_htab node_cells;    /* the numbers themselves are the values */
 
@@ -107,6 +116,9 @@ struct sds_smalls {
 	struct sds_cell_io io[SDS_CELL_IOS], *free_io;
 	unsigned ios;		    /* in flight */
 	struct sds_queue transfers; /* operations that wait for one of those */
+
+	struct sds_swaths *swaths; /* NULL until they are used, */
+	struct sds_sheaf *sheaf;   /* likewise */
 
 	struct sds_move move[SDS_MOVES];
 	struct ash_htab unreadable; /* cells that a growth could not read: 1 + since when, in ns */
@@ -151,6 +163,12 @@ static inline bool sds_cell_follows(const struct sds_cell *cell, const struct sd
 	return cell->ext == earlier->ext && cell->at == earlier->at + 1;
 }
 
+static inline bool sds_cells_overlap(const struct sds_cell *a, unsigned a_blocks,
+				     const struct sds_cell *b, unsigned b_blocks)
+{
+	return a->ext == b->ext && a->at < b->at + b_blocks && b->at < a->at + a_blocks;
+}
+
 /* small_entry.c */
 /*
  * @head: a small chunk, a chunk with only zero marks, or SDS_NONE.
@@ -172,6 +190,7 @@ unsigned sds_small_fragments(const struct sds_small *small);
 /* Whether a new shared extent should be taken before @count cells, leaving @spare others. */
 bool sds_cells_want_extent(const struct sds_store *s, unsigned count, unsigned spare);
 bool sds_cells_are_contiguous(const struct sds_store *s, unsigned count);
+unsigned sds_cells_largest_hole(const struct sds_store *s); /* of the emptiest extent */
 void sds_cells_add_extent(struct sds_store *s);
 /* Assigns free cells to the data blocks of @small in [first, end). */
 void sds_cells_take(struct sds_store *s, struct sds_small *small, unsigned first, unsigned end);
@@ -190,6 +209,23 @@ static inline struct sds_vacated_cell *sds_vacated_at(const struct sds_store *s,
 	return &s->smalls->vacated[position % SDS_VACATED_CELLS];
 }
 
+/* small_io.c */
+void sds_cells_request_ended(struct sds_store *s, struct sds_store_op *op);
+bool sds_cells_are_being_written(const struct sds_store *s, const struct sds_cell *first,
+				 unsigned blocks);
+
+/* small_swath.c */
+void sds_swaths_done(struct sds_store *s);
+/* For the first operation that waits for requests. Return: all its swaths have been submitted. */
+bool sds_swaths_start(struct sds_store *s, struct sds_store_op *op);
+bool sds_swaths_overlap(const struct sds_store *s, const struct sds_cell *first, unsigned blocks);
+/* The position among the vacated cells from which a read may still need them. */
+uint64_t sds_swaths_reuse_end(const struct sds_store *s);
+/* For qsort(): by address. */
+int sds_cells_compare(const void *a, const void *b);
+/* How many of the @count sorted cells the first swath reads. */
+unsigned sds_swath_cells(const struct sds_store *s, const struct sds_cell *cell, unsigned count);
+
 /* small_change.c */
 enum sds_small_policy sds_small_policy(const struct sds_store *s, uint64_t node, uint64_t chunk);
 
@@ -203,8 +239,25 @@ bool sds_move_grow(struct sds_store *s, struct sds_store_op *op, uint32_t head, 
 /* In the background: the data blocks of @blocks move to new cells. NULL: as above. */
 struct sds_move *sds_move_to_cells(struct sds_store *s, uint32_t ext,
 				   const struct sds_entry *blocks);
+/* A slot must be free. The caller sets the cells in `to`, at the positions from 0 on. */
+struct sds_move *sds_move_sheaf(struct sds_store *s, uint64_t chunk);
+
+/* small_sheaf.c */
+enum sds_sheaf_role { SDS_SHEAF_NONE, SDS_SHEAF_OLDER, SDS_SHEAF_NEWEST };
+/* Once for each small chunk in each pass. The newest member moves the cells of all. */
+enum sds_sheaf_role sds_sheaf_visit(struct sds_store *s, uint32_t head);
+/* Return: a relocation has begun. */
+bool sds_sheaf_begin(struct sds_store *s, uint32_t newest);
+/* Its steps. Return: false after damage; without space; while the swap must wait. */
+bool sds_sheaf_verify(struct sds_store *s, const struct sds_move *m, int status);
+bool sds_sheaf_place(struct sds_store *s, struct sds_move *m);
+bool sds_sheaf_swap(struct sds_store *s, struct sds_move *m);
+void sds_sheaf_end(struct sds_store *s);
+uint64_t sds_sheaf_reuse_end(const struct sds_store *s);
 
 /* small_tidy.c */
+/* Return: the chunk has not changed since the previous pass that asked. */
+bool sds_tidy_is_idle(struct sds_store *s, uint32_t ext);
 void sds_tidy_move_ended(struct sds_store *s);
 
 #endif

@@ -346,6 +346,9 @@ typedef enum sds_small_policy sds_store_policy_fn(void *arg, uint64_t node, uint
 
 /* The store calls @fn for chunks that have no extent, or a sparse one, and caches nothing. */
 void sds_store_set_policy(struct sds_store *store, sds_store_policy_fn *fn, void *arg);
+/* Returns the parent of a frozen layer, or 0. A hard disk keeps such layers' cells together. */
+typedef uint64_t sds_store_lineage_fn(void *arg, uint64_t node);
+void sds_store_set_lineage(struct sds_store *store, sds_store_lineage_fn *fn, void *arg);
 /* How long a chunk stays unchanged before it shrinks, or its cells are gathered. 0 = 20 s. */
 void sds_store_set_idle_ms(struct sds_store *store, uint32_t ms);
 /* While thin writes are refused, the store reclaims every extent that it can from unused cells. */

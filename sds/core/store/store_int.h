@@ -92,7 +92,10 @@ struct sds_ext {
 	bool touched : 1;   /* see sds_store_take_touched() */
 	bool aged : 1;	    /* unchanged since small_tidy.c last looked at it */
 	bool gathered : 1;  /* a small chunk that it has made contiguous, unchanged since */
-	bool stays : 1;	    /* a small chunk whose growth has failed since it last looked */
+	/* A small chunk whose growth has failed since it last looked; a shared extent with damage.
+	 */
+	bool stays : 1;
+	bool has_newer : 1; /* see sds_sheaf_visit() */
 	uint8_t overwrites; /* of a small chunk */
 };
 

@@ -189,7 +189,7 @@ uint32_t sds_marks_take(struct sds_store *s, uint64_t node, uint64_t chunk)
 	ASH_ASSERT_SLOW(sds_index_find(s, node, chunk) == SDS_NONE);
 	s->ext[ext].e = (struct sds_entry){.node = node, .chunk = chunk, .flags = SDS_EXT_USED};
 	s->ext[ext].overwrites = 0;
-	s->ext[ext].gathered = s->ext[ext].stays = false;
+	s->ext[ext].gathered = s->ext[ext].stays = s->ext[ext].has_newer = false;
 	sds_node_took(s, ext);
 	sds_index_add(s, ext);
 	return ext;

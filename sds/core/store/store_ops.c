@@ -72,7 +72,9 @@ static bool barrier_has_passed(struct sds_store *s, struct sds_store_op *op)
 /* Return: a relocation has dealt with the operation. */
 static bool is_relocation_step_or_paused(struct sds_store *s, struct sds_store_op *op)
 {
-	if (op->kind != SDS_STORE_WRITE || !(sds_opx(op)->flags & SDS_X_MOVE))
+	bool is_sheaf_read = op->kind == SDS_STORE_READ && !op->node;
+
+	if ((op->kind != SDS_STORE_WRITE && !is_sheaf_read) || !(sds_opx(op)->flags & SDS_X_MOVE))
 		return op->kind != SDS_STORE_FLUSH && sds_move_pauses(s, op);
 	sds_cells_transfer(s, op);
 	return true;

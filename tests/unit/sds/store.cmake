@@ -21,6 +21,7 @@ ashlar_unit_test(test_sds_store_pedigree SOURCES store_pedigree_test.c LIBS ashl
 ashlar_unit_test(test_sds_store_rollback SOURCES store_rollback_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_shards SOURCES store_shards_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_small SOURCES store_small_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_chain SOURCES store_chain_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_stubs SOURCES store_stubs_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_sweep SOURCES store_sweep_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_age SOURCES store_age_test.c LIBS ashlar_sds_simdisk)

@@ -142,6 +142,7 @@ static bool reopen(struct crash *t)
 		sds_store_set_eager_zones(r->store, 1U << below(t, 7));
 	if (t->n->with_small)
 		sds_store_set_policy(r->store, crash_small_policy, t);
+	sds_store_set_lineage(r->store, crash_lineage, NULL);
 	if (t->n->with_carry)
 		crash_carry_check(t);
 	return true;

@@ -138,6 +138,7 @@ void crash_carry_forget(struct crash *t);
 
 /* With --small. The policy of the store, whose argument is the test. */
 enum sds_small_policy crash_small_policy(void *arg, uint64_t node, uint64_t chunk);
+uint64_t crash_lineage(void *arg, uint64_t node);
 /* Whether the block has data, and where. */
 bool crash_data_offset(const struct crash *t, unsigned place, unsigned i, uint64_t *ret_offset);
 

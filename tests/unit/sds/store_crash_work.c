@@ -66,6 +66,11 @@ enum sds_small_policy crash_small_policy(void *arg, uint64_t node, uint64_t chun
 	return node == MODEL_NODES ? SDS_SMALL_COPIES : t->policy;
 }
 
+uint64_t crash_lineage(void *arg, uint64_t node)
+{
+	return node <= MODEL_NODES ? node - 1 : 0;
+}
+
 bool crash_data_offset(const struct crash *t, unsigned place, unsigned i, uint64_t *ret_offset)
 {
 	uint64_t node = model_node(place), chunk = model_chunk_of(place);

@@ -358,7 +358,7 @@ static void a_growth_does_not_flood_a_hard_disk(void **state)
 	start(false, true);
 	simdisk_handle(t.r.disk)->rotational = true;
 	t.r.form = SDS_FORM_SMALL;
-	scatter(2, 60);
+	scatter(SDS_SWATH_GAP_BLOCKS + 2, 60); /* too far apart to be read together */
 	t.r.form = SDS_FORM_EXTENT;
 	t.deepest = t.data_writes = 0;
 	assert_int_equal(put(&t.r, 0, 255, 1, 1), 0);

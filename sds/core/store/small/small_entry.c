@@ -32,6 +32,8 @@ void sds_smalls_done(struct sds_store *s)
 		return;
 	for (unsigned i = 0; i < SDS_MOVES; i++)
 		free(s->smalls->move[i].data);
+	sds_swaths_done(s);
+	free(s->smalls->sheaf);
 	ash_htab_done(&s->smalls->node_cells);
 	ash_htab_done(&s->smalls->unreadable);
 	free(s->smalls);

@@ -7,11 +7,7 @@
 #include "common/base/crc.h"
 #include "sds/core/store/small_int.h"
 
-/*
- * The device queue sees one request where a growth or a fragmented read has dozens. Together they
- * would put a second of work ahead of labels, the journal and other volumes.
- */
-#define HDD_REQUESTS_MAX 32U
+#define CACHED_READ_BLOCKS 32U /* a cache passes longer reads on */
 
 static void advance(struct sds_store *s);
 
@@ -70,8 +66,15 @@ static void check_blocks(struct sds_store *s, struct sds_store_op *op)
 	}
 }
 
+bool sds_reads_cross_gaps(const struct sds_store *s, unsigned blocks)
+{
+	return s->disk->rotational && blocks >= (s->disk->ops->forget ? CACHED_READ_BLOCKS : 2);
+}
+
 void sds_small_read(struct sds_store *s, struct sds_store_op *op, uint32_t head)
 {
+	if (sds_reads_cross_gaps(s, op->blocks))
+		sds_opx(op)->flags |= SDS_X_SWATHS;
 	sds_opx(op)->ext = head;
 	s->ext[head].io++;
 	s->stats.reads++;
@@ -87,7 +90,13 @@ static void transfer_ended(struct sds_store *s, struct sds_store_op *op)
 
 	if (s->failed)
 		x->status = -ENODEV;
-	if (op->kind == SDS_STORE_READ) {
+	if (op->kind == SDS_STORE_READ && x->ext == SDS_NONE) { /* of several chunks */
+		sds_op_done(s, op, x->status);
+	} else if ((x->flags & SDS_X_SWATHS) && x->status && !s->failed) {
+		x->flags &= ~SDS_X_SWATHS; /* exact reads tell which block is at fault, if any */
+		x->status = 0;
+		sds_cells_transfer(s, op);
+	} else if (op->kind == SDS_STORE_READ) {
 		if (!s->failed)
 			check_blocks(s, op);
 		sds_read_end(s, op);
@@ -150,25 +159,10 @@ static bool read_continues(struct sds_store *s, struct sds_cell_io *io, int resu
 	return true;
 }
 
-static void request_done(struct ash_disk_op *d, int result)
+void sds_cells_request_ended(struct sds_store *s, struct sds_store_op *op)
 {
-	struct sds_cell_io *io = ash_container_of(sds_io_of(d), struct sds_cell_io, io);
-	struct sds_store *s = d->owner;
-	struct sds_store_op *op;
-	struct sds_opx *x;
+	struct sds_opx *x = sds_opx(op);
 
-	if (sds_io_end(s, &io->io) || sds_io_again(s, &io->io, result))
-		return;
-	op = io->op;
-	x = sds_opx(op);
-	if (result == -ENODEV)
-		sds_fail(s, result, "data");
-	if (!s->failed && d->kind == ASH_DISK_READ && read_continues(s, io, result))
-		return;
-	if (!s->failed && d->kind == ASH_DISK_WRITE && result)
-		write_failed(s, io, result);
-	io->next = s->smalls->free_io;
-	s->smalls->free_io = io;
 	s->smalls->ios--;
 	assert(x->runs > 0);
 	if (--x->runs == 0 && !(x->flags & SDS_X_QUEUED))
@@ -177,9 +171,40 @@ static void request_done(struct ash_disk_op *d, int result)
 	sds_store_turn(s);
 }
 
+static void request_done(struct ash_disk_op *d, int result)
+{
+	struct sds_cell_io *io = ash_container_of(sds_io_of(d), struct sds_cell_io, io);
+	struct sds_store *s = d->owner;
+	struct sds_store_op *op;
+
+	if (sds_io_end(s, &io->io) || sds_io_again(s, &io->io, result))
+		return;
+	op = io->op;
+	if (result == -ENODEV)
+		sds_fail(s, result, "data");
+	if (!s->failed && d->kind == ASH_DISK_READ && read_continues(s, io, result))
+		return;
+	if (!s->failed && d->kind == ASH_DISK_WRITE && result)
+		write_failed(s, io, result);
+	io->next = s->smalls->free_io;
+	s->smalls->free_io = io;
+	io->op = NULL;
+	sds_cells_request_ended(s, op);
+}
+
+bool sds_cells_are_being_written(const struct sds_store *s, const struct sds_cell *first,
+				 unsigned blocks)
+{
+	for (const struct sds_cell_io *io = s->smalls->io; io < s->smalls->io + SDS_CELL_IOS; io++)
+		if (io->op && io->op->kind == SDS_STORE_WRITE &&
+		    sds_cells_overlap(&io->first, io->end - io->at, first, blocks))
+			return true;
+	return false;
+}
+
 static bool may_submit(const struct sds_store *s)
 {
-	return s->smalls->ios < (s->disk->rotational ? HDD_REQUESTS_MAX : SDS_CELL_IOS);
+	return s->smalls->ios < (s->disk->rotational ? SDS_HDD_REQUESTS : SDS_CELL_IOS);
 }
 
 /* Return: all its requests have been submitted. */
@@ -191,19 +216,21 @@ static bool start_requests(struct sds_store *s, struct sds_store_op *op,
 
 	while ((x->at = (uint16_t)sds_next_data(&small->states, x->at)) < end && !s->failed) {
 		struct sds_cell_io *io = s->smalls->free_io;
+		unsigned stop = with_gaps ? end : x->at + 1U;
 
-		if (!may_submit(s))
+		while (stop < end && sds_is_data(small, stop) &&
+		       sds_cell_follows(&small->cell[stop], &small->cell[stop - 1]))
+			stop++;
+		/* A free cell may lie in the gap of a swath. */
+		if (!may_submit(s) || (op->kind == SDS_STORE_WRITE &&
+				       sds_swaths_overlap(s, &small->cell[x->at], stop - x->at)))
 			return false;
 		s->smalls->ios++;
 		s->smalls->free_io = io->next;
 		io->op = op;
 		io->first = small->cell[x->at];
 		io->at = x->at;
-		x->at = (uint16_t)(with_gaps ? end : x->at + 1U);
-		while (x->at < end && sds_is_data(small, x->at) &&
-		       sds_cell_follows(&small->cell[x->at], &small->cell[x->at - 1]))
-			x->at++;
-		io->end = x->at;
+		io->end = x->at = (uint16_t)stop;
 		x->runs++;
 		submit(s, io, io->end - io->at);
 	}
@@ -214,6 +241,8 @@ static bool start(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_small small;
 
+	if (sds_opx(op)->flags & SDS_X_SWATHS)
+		return sds_swaths_start(s, op);
 	if ((sds_opx(op)->flags & SDS_X_MOVE) && op->kind == SDS_STORE_WRITE) {
 		const struct sds_move *m = ash_container_of(op, struct sds_move, op);
 

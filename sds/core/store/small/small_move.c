@@ -36,7 +36,9 @@ static void submit(struct sds_store *s, struct sds_move *m, unsigned kind,
 	m->step = BUSY;
 	m->op.kind = (uint8_t)kind;
 	m->op.done = done;
-	sds_op_start(s, &m->op, SDS_X_MOVE);
+	sds_op_start(s, &m->op,
+		     m->kind == SDS_MOVE_SHEAF && kind == SDS_STORE_READ ? SDS_X_MOVE | SDS_X_SWATHS
+									 : SDS_X_MOVE);
 }
 
 bool sds_move_pauses(struct sds_store *s, struct sds_store_op *op)
@@ -63,9 +65,13 @@ static void end(struct sds_store *s, struct sds_move *m, int status)
 	s->moves--;
 	s->ops--;
 	s->wake_moves = s->again = true;
-	s->ext[m->from].stays |= op && status;
-	s->ext[m->from].gathered |= m->contiguous && !status;
-	sds_ext_unpin(s, m->from);
+	if (m->kind == SDS_MOVE_SHEAF) {
+		sds_sheaf_end(s);
+	} else {
+		s->ext[m->from].stays |= op && status;
+		s->ext[m->from].gathered |= m->contiguous && !status;
+		sds_ext_unpin(s, m->from);
+	}
 	if (!op) {
 		sds_tidy_move_ended(s);
 		return;
@@ -188,6 +194,24 @@ static void swap_cells(struct sds_store *s, struct sds_move *m, struct sds_small
 	sds_journal_entry(s, 0, m->from, 0, 0, NULL, NULL);
 }
 
+static void await_swap(struct sds_store *s, struct sds_move *m, uint64_t seq)
+{
+	m->step = SWAPPED;
+	s->wake_moves = true;
+	m->wait.fn = swap_durable;
+	sds_journal_wait(s, &m->wait, seq);
+}
+
+static void swap_sheaf(struct sds_store *s, struct sds_move *m)
+{
+	if (!sds_sheaf_swap(s, m))
+		return;
+	if (sds_journal_durable(&s->j, s->j.entry_seq))
+		swap_durable(s, &m->wait);
+	else
+		await_swap(s, m, s->j.entry_seq);
+}
+
 static void swap(struct sds_store *s, struct sds_move *m)
 {
 	static const char *const events[] = {[SDS_MOVE_GROW] = "chunk_grown",
@@ -223,10 +247,7 @@ static void swap(struct sds_store *s, struct sds_move *m)
 		swap_to_cells(s, m);
 	else
 		swap_cells(s, m, &small);
-	m->step = SWAPPED;
-	s->wake_moves = true;
-	m->wait.fn = swap_durable;
-	sds_journal_wait(s, &m->wait, s->j.next_seq);
+	await_swap(s, m, s->j.next_seq);
 }
 
 /* ------------------------------------------------------------ writing */
@@ -440,6 +461,19 @@ static void was_read(struct sds_store_op *op, int status)
 	submit(s, m, SDS_STORE_WRITE, written);
 }
 
+static void sheaf_read(struct sds_store_op *op, int status)
+{
+	struct sds_move *m = ash_container_of(op, struct sds_move, op);
+	struct sds_store *s = op->owner;
+
+	if (s->failed || !sds_sheaf_verify(s, m, status))
+		cancel(s, m, -EBADMSG);
+	else if (!sds_sheaf_place(s, m))
+		cancel(s, m, -ENOSPC);
+	else
+		submit(s, m, SDS_STORE_WRITE, written);
+}
+
 /* A failed write that was still in flight may have taken blocks, or the whole chunk, away. */
 static void drained(struct sds_store *s, struct sds_move *m)
 {
@@ -459,7 +493,7 @@ static void drained(struct sds_store *s, struct sds_move *m)
 	m->op.blocks = (uint16_t)(end - first);
 	m->op.data = block_of(m, first);
 	m->op.crc = m->crc + first;
-	submit(s, m, SDS_STORE_READ, was_read);
+	submit(s, m, SDS_STORE_READ, m->kind == SDS_MOVE_SHEAF ? sheaf_read : was_read);
 }
 
 void sds_moves_run(struct sds_store *s)
@@ -469,11 +503,13 @@ void sds_moves_run(struct sds_store *s)
 			continue;
 		if (s->failed)
 			cancel(s, m, -ENODEV);
-		else if (m->step == DRAIN && s->ext[m->from].io == 1)
+		else if (m->step == DRAIN && (m->kind == SDS_MOVE_SHEAF || s->ext[m->from].io == 1))
 			drained(s, m);
 		else if (m->step == PAGE && !s->ext[m->extent].page_busy &&
 			 !sds_revert_holds_pages(s))
 			write_page(s, m);
+		else if (m->step == SWAP && m->kind == SDS_MOVE_SHEAF)
+			swap_sheaf(s, m);
 		else if (m->step == SWAP)
 			swap(s, m);
 	}
@@ -481,7 +517,7 @@ void sds_moves_run(struct sds_store *s)
 
 /* ------------------------------------------------------------ the beginning */
 
-static struct sds_move *begin(struct sds_store *s, uint32_t from, enum sds_move_kind kind)
+static struct sds_move *take_slot(struct sds_store *s, enum sds_move_kind kind)
 {
 	struct sds_move *m = s->smalls->move;
 
@@ -493,22 +529,40 @@ static struct sds_move *begin(struct sds_store *s, uint32_t from, enum sds_move_
 		m->data = sds_aligned(ASH_CHUNK_BYTES + ASH_BLOCK_BYTES);
 	if (!m->data)
 		abort();
-	m->op = (struct sds_store_op){.node = s->ext[from].e.node,
-				      .chunk = s->ext[from].e.chunk,
-				      .uncached = kind != SDS_MOVE_GROW,
-				      .buf_index = -1,
-				      .owner = s};
+	m->op = (struct sds_store_op){
+		.uncached = kind != SDS_MOVE_GROW, .buf_index = -1, .owner = s};
 	m->kind = kind;
 	m->step = DRAIN;
-	m->from = from;
-	m->extent = SDS_NONE;
+	m->from = m->extent = SDS_NONE;
 	m->trigger = NULL;
 	m->reads = 0;
 	m->required = m->contiguous = m->rescue = m->placed = m->with_gaps = false;
-	s->ext[from].io++;
 	s->moves++;
 	s->ops++;
 	sds_kick(s);
+	return m;
+}
+
+static struct sds_move *begin(struct sds_store *s, uint32_t from, enum sds_move_kind kind)
+{
+	struct sds_move *m = take_slot(s, kind);
+
+	if (!m)
+		return NULL;
+	m->op.node = s->ext[from].e.node;
+	m->op.chunk = s->ext[from].e.chunk;
+	m->from = from;
+	s->ext[from].io++;
+	return m;
+}
+
+/* Its node is 0, so it pauses nothing. */
+struct sds_move *sds_move_sheaf(struct sds_store *s, uint64_t chunk)
+{
+	struct sds_move *m = take_slot(s, SDS_MOVE_SHEAF);
+
+	assert(m);
+	m->op.chunk = chunk;
 	return m;
 }
 

@@ -95,6 +95,16 @@ bool sds_cells_are_contiguous(const struct sds_store *s, unsigned count)
 	return find_hole(s, count).blocks != 0;
 }
 
+unsigned sds_cells_largest_hole(const struct sds_store *s)
+{
+	struct sds_run hole = {.ext = emptiest(s)};
+	unsigned largest = 0;
+
+	while (hole.ext != SDS_NONE && sds_pack_next_hole(&s->ext[hole.ext].e, &hole))
+		largest = hole.blocks > largest ? hole.blocks : largest;
+	return largest;
+}
+
 bool sds_cells_want_extent(const struct sds_store *s, unsigned count, unsigned spare)
 {
 	const struct sds_smalls *all = s->smalls;
@@ -112,6 +122,7 @@ static void make_shared(struct sds_store *s, uint32_t ext, uint64_t seq)
 {
 	sds_pack_init(s, ext, seq);
 	s->ext[ext].e.flags |= SDS_EXT_SHARED;
+	s->ext[ext].stays = false;
 	s->smalls->extents++;
 	link_shared(s, ext, false);
 }
@@ -256,6 +267,8 @@ void sds_cells_run(struct sds_store *s)
 				sds_label_write(s);
 			return;
 		}
+		if (all->vacated_first >= sds_swaths_reuse_end(s))
+			return;
 		ASH_ASSERT_RULE(CELL_RETAIN,
 				oldest->seq <= s->label.journal_durable || !ASH_RULE(CELL_REUSE));
 		if (oldest->cell.ext != SDS_NONE)

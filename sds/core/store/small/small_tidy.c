@@ -3,7 +3,7 @@
  * The background pass over the tables. It relocates one chunk at a time, in order to:
  *
  * - shrink a sparse extent that has been idle since the previous pass;
- * - on a hard disk, gather the cells of an idle chunk, so that reading it takes one seek;
+ * - on a hard disk, gather the cells of an idle chunk, or of its frozen layers (small_sheaf.c);
  * - empty the sparsest shared extents, once their holes amount to enough space, or to an extent in
  *   a full pool;
  * - move cells that a cache cannot write back.
@@ -28,8 +28,7 @@
 
 /* ------------------------------------------------------------ one chunk */
 
-/* Return: it has not changed since the previous pass that asked. */
-static bool is_idle(struct sds_store *s, uint32_t ext)
+bool sds_tidy_is_idle(struct sds_store *s, uint32_t ext)
 {
 	bool aged = s->ext[ext].aged && s->ext[ext].slot == SDS_NONE && !s->ext[ext].io;
 
@@ -45,8 +44,8 @@ static bool shrinks(struct sds_store *s, uint32_t ext)
 
 	return (e->flags & ~SDS_EXT_UNSETTLED) == SDS_EXT_USED && blocks &&
 	       blocks <= SHRINK_BLOCKS && blocks == sds_entry_data_blocks(e) &&
-	       sds_small_policy(s, e->node, e->chunk) == SDS_SMALL_NEW && is_idle(s, ext) &&
-	       sds_move_to_cells(s, ext, e);
+	       sds_small_policy(s, e->node, e->chunk) == SDS_SMALL_NEW &&
+	       sds_tidy_is_idle(s, ext) && sds_move_to_cells(s, ext, e);
 }
 
 static bool is_scattered(const struct sds_small *small)
@@ -60,7 +59,7 @@ static bool is_scattered(const struct sds_small *small)
 }
 
 /* Return: a cache has asked for one of them. It asks again if the move fails. */
-static bool select_cells(struct sds_store *s, const struct sds_small *small,
+static bool select_cells(struct sds_store *s, const struct sds_small *small, bool in_sheaf,
 			 struct sds_entry *ret_blocks)
 {
 	bool rescue = false;
@@ -70,7 +69,8 @@ static bool select_cells(struct sds_store *s, const struct sds_small *small,
 		struct sds_ext *shared = &s->ext[cell->ext];
 		bool asked = ash_bit_get(shared->e.hi, cell->at);
 
-		if (asked || shared->pack.list == SDS_SHARED_VICTIMS)
+		if (asked ||
+		    (shared->pack.list == SDS_SHARED_VICTIMS && (!in_sheaf || shared->stays)))
 			sds_entry_set_state(ret_blocks, block, ASH_BLK_DATA);
 		ash_bit_clear(shared->e.hi, cell->at);
 		rescue |= asked;
@@ -80,6 +80,7 @@ static bool select_cells(struct sds_store *s, const struct sds_small *small,
 
 static bool moves_cells(struct sds_store *s, uint32_t head)
 {
+	enum sds_sheaf_role role = sds_sheaf_visit(s, head);
 	struct sds_entry blocks = {0};
 	struct sds_small small;
 	bool rescue, gathers;
@@ -87,10 +88,12 @@ static bool moves_cells(struct sds_store *s, uint32_t head)
 
 	s->ext[head].stays &= !s->smalls->tidy.ages;
 	sds_small_load(s, head, &small);
-	rescue = select_cells(s, &small, &blocks);
+	rescue = select_cells(s, &small, role != SDS_SHEAF_NONE, &blocks);
 	gathers = sds_entry_empty(&blocks);
+	if (gathers && role != SDS_SHEAF_NONE)
+		return role == SDS_SHEAF_NEWEST && sds_sheaf_begin(s, head);
 	if (gathers && !(s->smalls->tidy.ages && s->disk->rotational && !s->ext[head].gathered &&
-			 is_scattered(&small) && is_idle(s, head)))
+			 is_scattered(&small) && sds_tidy_is_idle(s, head)))
 		return false;
 	if (s->ext[head].io)
 		return false;

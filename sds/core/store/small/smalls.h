@@ -20,6 +20,9 @@ void sds_tidy_rescue(struct sds_store *s, uint32_t ext, unsigned block, bool ref
 bool sds_move_pauses(struct sds_store *s, struct sds_store_op *op);
 /* Transfers the data blocks in the range of @op, whose chunk is pinned. */
 void sds_cells_transfer(struct sds_store *s, struct sds_store_op *op);
+/* Whether a read of @blocks may cross gaps: on a hard disk, unless a cache might serve it. */
+bool sds_reads_cross_gaps(const struct sds_store *s, unsigned blocks);
+#define SDS_SWATH_GAP_BLOCKS 64U /* a hard disk passes over them sooner than it seeks */
 void sds_small_read(struct sds_store *s, struct sds_store_op *op, uint32_t head);
 /* For any change of the chunk @ext. Return: false if the chunk is not to be small. */
 bool sds_small_change(struct sds_store *s, struct sds_store_op *op, uint32_t ext);

@@ -77,9 +77,11 @@ const struct ash_reason_code ash_reason_codes[] = {
 	{.code = "SEAL_MEMORY_LOW",
 	 .title = "Memory for sealed data and small overlays is running out",
 	 .next_step = "Add servers or memory, or raise the pool's sealing memory.",
-	 .meaning = "An SDS uses at least 80% of the memory that it may use for sealed data and "
-		    "small overlays. At 100%, sealing stops.",
-	 .action = "Add servers or memory, or raise [`--seal-memory`](../tuning/sealing.md)."},
+	 .meaning =
+		 "An SDS uses at least 80% of the memory that it may use for sealed data and "
+		 "small overlays. Sealing stops when sealed data alone takes 100%, or both take 150%. From 145%, scattered writes take whole extents.",
+	 .action =
+		 "Keep fewer snapshots, add servers or memory, or raise [`--seal-memory`](../tuning/sealing.md)."},
 	{.code = "POOL_FULL",
 	 .title = "A pool is full",
 	 .next_step = "Writes that allocate fail. Add devices, or delete volumes and snapshots.",

@@ -96,7 +96,7 @@ struct dev_space {
 	uint64_t promised;		   /* its part of them */
 	uint64_t remainders, thick_margin; /* see ash_thick_margin() */
 	uint32_t promised_parts;	   /* its replicas then */
-	uint64_t entry_bytes;		   /* space_entry_bytes() */
+	uint64_t entry_bytes;		   /* of space_entries() */
 };
 
 struct sds_dev {
@@ -272,7 +272,10 @@ uint16_t space_admits_replica(struct sds_dev *dev);
 /* Renews the stores' promises to thick volumes, as often as their number allows. */
 void space_follow_map(struct sds *s, uint64_t now);
 /* The memory that the entries of stubs, shards and small chunks take on this SDS. */
-uint64_t space_entry_bytes(const struct sds *s);
+struct space_entries {
+	uint64_t bytes, overlay_bytes;
+};
+struct space_entries space_entries(const struct sds *s);
 /* Whether further shards would take the room that the ledger keeps for writes. */
 bool space_shards_at_limit(const struct sds_dev *dev);
 /* Whether only the spare is left, which the seals of other pools must not take. */

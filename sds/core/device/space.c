@@ -162,10 +162,10 @@ void space_report(struct sds_dev *dev, Pb__DeviceStats *stats, bool listed)
 }
 
 /* The reactors of an SDS share no counters, so each gets an equal part. */
-uint64_t space_entry_bytes(const struct sds *s)
+struct space_entries space_entries(const struct sds *s)
 {
-	bool shared = s->cfg.reactors > 1 && dev_owners_differ(s);
-	uint64_t bytes = 0;
+	uint64_t parts = s->cfg.reactors > 1 && dev_owners_differ(s) ? s->cfg.reactors : 1;
+	struct space_entries sum = {0};
 
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *other = ash_container_of(l, struct sds_dev, link);
@@ -174,9 +174,10 @@ uint64_t space_entry_bytes(const struct sds *s)
 		if (other->state != DEV_OPEN)
 			continue;
 		sds_store_seal_stats(other->store, &stats);
-		bytes += stats.entry_bytes;
+		sum.bytes += stats.entry_bytes * parts;
+		sum.overlay_bytes += stats.overlay_bytes * parts;
 	}
-	return bytes * (shared ? s->cfg.reactors : 1);
+	return sum;
 }
 
 /* ------------------------------------------------------------ thick volumes */
@@ -231,7 +232,7 @@ static void promise_to(struct sds *s, const struct ash_map_volume *vol)
 static void look_at_map(struct sds *s, uint64_t now)
 {
 	const struct ash_map_volume *vol = NULL;
-	uint64_t entry_bytes = space_entry_bytes(s);
+	uint64_t entry_bytes = space_entries(s).bytes;
 
 	s->space_ns = now + LOOK_MS * MS;
 	s->space_version = ash_map_version(s->map);

@@ -4,15 +4,16 @@
 #include "sds/core/op/op.h"
 #include "sds/core/shard/memory_limit.h"
 
-/* Sealing frees the entries of small chunks, so they must not use up its memory. */
-#define MEMORY_PCT 95
+/* Sealing frees the entries of small chunks, so they must stop before it does. */
+#define CEILING_PCT 97
 
 static bool has_memory(const struct sds_dev *dev)
 {
 	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
 
 	return pool && dev->space.entry_bytes <
-			       shard_memory_limit(dev->s, &pool->sealing) / 100 * MEMORY_PCT;
+			       shard_memory_ceiling(shard_memory_limit(dev->s, &pool->sealing)) /
+				       100 * CEILING_PCT;
 }
 
 enum sds_small_policy overlay_policy(void *arg, uint64_t node, uint64_t chunk)

@@ -73,7 +73,10 @@ bool seal_is_pressed(const struct sds_dev *dev, uint64_t now)
 
 bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealing)
 {
-	return space_entry_bytes(dev->s) < shard_memory_limit(dev->s, sealing);
+	struct space_entries entries = space_entries(dev->s);
+
+	return shard_memory_charge(entries.bytes, entries.overlay_bytes) <
+	       shard_memory_limit(dev->s, sealing);
 }
 
 uint32_t seal_memory_percent(const struct sds_dev *dev)
@@ -90,7 +93,8 @@ uint32_t seal_memory_percent(const struct sds_dev *dev)
 			limit = MIN(limit, shard_memory_limit(s, &pool->sealing));
 	if (limit == UINT64_MAX)
 		return 0;
-	return (uint32_t)MIN(MAX(space_entry_bytes(s), shard_memory_held(dev)) * 100 / limit, 100);
+	return (uint32_t)MIN(MAX(space_entries(s).bytes, shard_memory_held(dev)) * 100 / limit,
+			     UINT16_MAX);
 }
 
 /* ------------------------------------------------------------ stubs */

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* The memory that the index entries of stubs and shards may take on one SDS. */
+/* The memory that the index entries of stubs, shards and small overlays may take on one SDS. */
 #ifndef ASHLAR_SDS_CORE_SHARD_MEMORY_LIMIT_H
 #define ASHLAR_SDS_CORE_SHARD_MEMORY_LIMIT_H
+
+#include <sys/param.h>
 
 #include "sds/core/base/context.h"
 
@@ -16,6 +18,21 @@ static inline uint64_t shard_memory_limit(const struct sds *s, const struct ash_
 	if (sealing->memory_bytes)
 		return sealing->memory_bytes;
 	return s->cfg.memory_bytes / SHARD_MEMORY_DIVISOR ?: ASH_SEAL_MEMORY_DEFAULT_BYTES;
+}
+
+/*
+ * Small overlays may exceed the limit by half. Without them a scattered write takes 1 MiB, whose
+ * entry needs almost as much memory, so refusing them is the last resort.
+ */
+static inline uint64_t shard_memory_ceiling(uint64_t limit_bytes)
+{
+	return limit_bytes + limit_bytes / 2;
+}
+
+/* How far entries of @bytes in all are from stopping new seals, which they do at the limit. */
+static inline uint64_t shard_memory_charge(uint64_t bytes, uint64_t overlay_bytes)
+{
+	return MAX(bytes - overlay_bytes, bytes - bytes / 3);
 }
 
 /* What a holder compares with it: the device's entries, times the devices of its SDS. */

@@ -341,7 +341,8 @@ static bool exceeds_memory(struct shard_disk *disk, const struct sds_dev *dev, u
 			disk->siblings += d->sds == s->self;
 	}
 	sds_store_seal_stats(dev->store, &stats);
-	return stats.entry_bytes * disk->siblings > limit_bytes;
+	return shard_memory_charge(stats.entry_bytes, stats.overlay_bytes) * disk->siblings >
+	       limit_bytes;
 }
 
 /* Whether the device has a larger shard of the chunk, which the new seal will free. */

@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import errno
 import random
+import re
 import threading
 from collections.abc import Iterator
 
@@ -115,7 +116,7 @@ def reach_memory_limit(c: DevCluster) -> None:
         disk.pwrite(b"x" * BLOCK, 8000 * MIB)
     c.ashlar("volume", "seal", "sparse")
     wait_until("the memory limit", 30, lambda: "memory limit" in said(c, "SEAL_BEHIND"))
-    assert "100% of its memory" in said(c, "SEAL_MEMORY_LOW")
+    assert int(re.search(r"(\d+)% of its memory", said(c, "SEAL_MEMORY_LOW"))[1]) >= 100
 
 
 @pytest.mark.parametrize("limited", [pytest.param(False, marks=pytest.mark.ci),

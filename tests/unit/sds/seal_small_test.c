@@ -8,6 +8,8 @@
 #include <cmocka.h>
 
 #include "common/base/gate.h"
+#include "sds/core/op/op.h"
+#include "sds/core/shard/memory_limit.h"
 #include "tests/unit/sds/seal_rig.h"
 
 static enum sds_small_policy always_small(void *arg, uint64_t node, uint64_t chunk)
@@ -139,6 +141,35 @@ static void small_overlays_count_as_memory_in_a_pool_that_does_not_seal(void **s
 	assert_int_equal(r->stats.seal_memory_percent, 50);
 }
 
+static void hold_percent(struct rig *r, uint64_t percent)
+{
+	struct sds_seal_stats held;
+
+	sds_store_seal_stats(r->x->dev.store, &held);
+	r->x->s.cfg.memory_bytes = SHARD_MEMORY_DIVISOR * (held.entry_bytes * 100 / percent);
+	r->x->dev.space.entry_bytes = held.entry_bytes;
+	report(r);
+	assert_int_equal(r->stats.seal_memory_percent, percent);
+}
+
+static void small_overlays_may_exceed_the_memory_limit_by_half(void **state)
+{
+	struct rig *r = *state;
+	struct ash_sealing automatic = {0};
+
+	add_stub(r, 1, 7);
+	for (unsigned chunk = 1; chunk < 9; chunk++)
+		scatter(r, chunk, 60);
+	hold_percent(r, 140);
+	assert_int_equal(overlay_policy(&r->x->dev, NODE, 1), SDS_SMALL_NEW);
+	assert_true(seal_has_memory(&r->x->dev, &automatic));
+	hold_percent(r, 147);
+	assert_int_equal(overlay_policy(&r->x->dev, NODE, 1), SDS_SMALL_COPIES);
+	assert_true(seal_has_memory(&r->x->dev, &automatic));
+	hold_percent(r, 151);
+	assert_false(seal_has_memory(&r->x->dev, &automatic));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -147,6 +178,7 @@ int main(void)
 		TEST(a_small_overlay_is_due_after_a_pause_and_only_with_enough_blocks),
 		TEST(pressure_seals_extents_first_and_no_lone_cells),
 		TEST(reseals_of_small_overlays_are_spread),
+		TEST(small_overlays_may_exceed_the_memory_limit_by_half),
 		TEST(discards_beneath_a_small_overlay_are_reclaimed),
 		TEST(small_overlays_count_as_memory_in_a_pool_that_does_not_seal),
 	};

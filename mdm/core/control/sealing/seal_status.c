@@ -497,8 +497,9 @@ static void warn_of_memory(struct mdm_service *svc, Pb__QueryReply *q)
 		mdm_reason_add(
 			q, MDM_WARNING, "SEAL_MEMORY_LOW", NULL, NULL,
 			"SDS \"%s\" uses %u%% of its memory for sealed data and small overlays%s; "
-			"scattered writes take whole extents from 95%%, and sealing stops "
-			"at 100%%. Add servers or memory, or see `ashlar pool set --seal-memory`",
+			"sealing stops when sealed data alone takes 100%%, and scattered writes take "
+			"whole extents from 145%%. Keep fewer snapshots, add servers or memory, or see "
+			"`ashlar pool set --seal-memory`",
 			fullest->name, most, others);
 	ash_htab_done(&low);
 }

@@ -252,6 +252,7 @@ void sds_store_seal_stats(const struct sds_store *s, struct sds_seal_stats *ret_
 		.entry_bytes =
 			(s->stubs + sds_small_entries(s)) * (sizeof(struct sds_ext) + indexed) +
 			sh->count * (sizeof(struct sds_shard) + indexed),
+		.overlay_bytes = sds_small_entries(s) * (sizeof(struct sds_ext) + indexed),
 		.compacted_bytes = sh->compactor.moved_blocks * ASH_BLOCK_BYTES,
 	};
 }

@@ -242,6 +242,7 @@ struct sds_seal_stats {
 	uint64_t shards, shard_bytes, shard_extents;
 	uint64_t damaged;	  /* shards */
 	uint64_t entry_bytes;	  /* memory of stubs, shards and small chunks, with indexes */
+	uint64_t overlay_bytes;	  /* the small chunks' part of that */
 	uint64_t compacted_bytes; /* since it was opened */
 };
 

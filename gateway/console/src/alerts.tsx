@@ -116,8 +116,8 @@ const activate = (pool: v1.Pool) =>
     title: `Activate ${pool.name} now?`,
     verb: "Activate",
     text: `I/O to ${plural(pool.delayed_pgs ?? 0, "PG")} continues from the current replicas that are up.
-      No flushed write is lost. Unflushed writes that only a missing replica has are lost, and their clients get
-      an error at the next flush.`,
+      No flushed write is lost, unless their disks are damaged too. Unflushed writes that only a missing replica has
+      are lost, and their clients get an error at the next flush.`,
     submit: () => post(`pools/${pool.id}/actions/activate`),
   });
 

@@ -6,6 +6,8 @@ import json
 import os
 import pathlib
 import signal
+import subprocess
+import uuid
 from collections.abc import Iterator
 
 from lib.devcluster import Cluster
@@ -15,6 +17,7 @@ from lib.turnstile import Turnstile, Turnstiles
 from lib.wait import wait_until
 
 SOCKET_NUMBERS = itertools.count()
+NEW_BOOT = 'mount --bind "$0" /proc/sys/kernel/random/boot_id; exec "$@"'
 
 
 def is_stopped(pid: int) -> bool:
@@ -46,6 +49,13 @@ class DevCluster(Cluster):
         plan = self.data() | {"device_patterns": False}
         with open(os.path.join(self.dir, "cluster.json"), "w", encoding="utf-8") as file:
             json.dump(plan, file)
+
+    def boot(self, *names: str) -> None:
+        """Starts these daemons with a new boot ID. It needs a mount namespace."""
+        boot_id = pathlib.Path(self.logs, str(uuid.uuid4()))
+        boot_id.write_text(f"{boot_id.name}\n", encoding="utf-8")
+        subprocess.run(["unshare", "--mount", "sh", "-ec", NEW_BOOT, boot_id, *self.script, "start", "--dir", self.dir, *names],
+                       check=True, timeout=self.seconds, env=os.environ | self.daemon_env)
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:

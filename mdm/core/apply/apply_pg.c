@@ -342,6 +342,14 @@ static void stop_successor(const struct change *x)
 		x->row->replica[at].state = ASH_REPLICA_ABSENT;
 }
 
+/* Protected maintenance has kept its replica in sync because no other has taken its place yet. */
+static bool stays_away(const struct mdm_state *st, const Pb__Device *dev)
+{
+	return mdm_is_away(st, dev->id) &&
+	       (mdm_sds(st, dev->sds)->maintenance != PB__MAINTENANCE__MAINTENANCE_PROTECTED ||
+		!mdm_gate_enabled(st, ASH_GATE_OUTAGES));
+}
+
 /* Nothing has been served yet, so the other members that are back have nothing to catch up. */
 static void keep_last_set(const struct change *x)
 {
@@ -360,11 +368,14 @@ static void keep_last_set(const struct change *x)
 		c.incarnation = build.dev->incarnation;
 		r->returned = ASH_RETURN_AWAITED;
 		if (!mdm_return_is_intact(x->st, x->row, r) || check_open(&build) ||
-		    mdm_is_away(x->st, r->device))
+		    stays_away(x->st, build.dev))
 			continue;
 		stop_successor(&build);
-		if (!do_build(&build))
-			r->returned = ASH_RETURN_PROMOTABLE;
+		if (beside(&build) >= 0)
+			continue;
+		r->state = ASH_REPLICA_BUILDING;
+		r->incarnation = build.dev->incarnation;
+		r->returned = ASH_RETURN_PROMOTABLE;
 	}
 }
 

@@ -6,6 +6,7 @@
 
 #include "common/base/plural.h"
 #include "common/base/switches.h"
+#include "common/map/replicas.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/state/outage_set.h"
 #include "mdm/core/state/reasons.h"
@@ -59,6 +60,15 @@ static bool awaits_redo(const struct mdm_service *svc, const struct mdm_row *row
 	return best.crash == MDM_CRASH_POWER || rollback_is_opening(svc, dev);
 }
 
+/* Below a write minimum, a lone replica could only serve reads, and those would prevent the redo.
+ */
+static uint64_t redo_wait_ns(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	if (ash_pool_write_minimum(mdm_pool(svc->st, dev->pool)) > 1)
+		return COLD_WAIT_MS * SVC_MS;
+	return grace_ns(svc, dev);
+}
+
 /*
  * A replica that has lost its volatile cache may lack unflushed writes, and a missing member may
  * have them. That one is awaited until it counts as lost, as is one that may be a cold witness.
@@ -80,7 +90,7 @@ uint64_t activation_due_ns(const struct mdm_service *svc, const struct mdm_row *
 		if (dev && best.past >= MDM_PAST_MIXED)
 			due = MAX(due, lost_ns(svc, dev, since, now));
 		if (dev && awaits_redo(svc, row, best, dev))
-			due = MAX(due, since + grace_ns(svc, dev));
+			due = MAX(due, since + redo_wait_ns(svc, dev));
 	}
 	return best.salvaged ? due : MIN(due, since + COLD_WAIT_MS * SVC_MS);
 }

@@ -101,8 +101,7 @@ bool maintain_row(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	if (c->returned && stay < needed(r, row, c->device))
 		return false; /* it protects the PG, and leaves after its resync like any other */
 	if (c->state == ASH_REPLICA_BUILDING && mdm_row_blocks_writes(r->pool, row))
-		return false; /* a failure since the admission has made writes wait for its resync
-			       */
+		return false; /* a later failure has made writes wait for its resync */
 	if (c->state == ASH_REPLICA_IN_SYNC && stay < needed(r, row, c->device)) {
 		/* An extra copy first, or another failure has to be mended. */
 		if (!builds(r, row))

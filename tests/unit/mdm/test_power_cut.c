@@ -148,11 +148,9 @@ static void a_salvaged_replica_is_not_called_current(void **state)
 enum outage { CLEAN_REBOOT, PROCESS_CRASH, POWER_CUT };
 
 /* The disks have no volatile cache. The outage lasts longer than the grace period of a minute. */
-static void return_first(struct desk *d, enum outage outage)
+static void stop_all(struct desk *d, enum outage outage)
 {
-	desk_cluster(d, 2);
-	desk_volume(d, NULL);
-	for (unsigned i = 0; i < 2; i++) {
+	for (unsigned i = 0; i < d->c.sdss; i++) {
 		uint8_t boot_id[16];
 
 		uuid_of(1, boot_id);
@@ -162,6 +160,13 @@ static void return_first(struct desk *d, enum outage outage)
 		desk_servers[i].boot = outage == PROCESS_CRASH ? 1 : 2;
 	}
 	desk_pass(d, 100000);
+}
+
+static void return_first(struct desk *d, enum outage outage)
+{
+	desk_cluster(d, 2);
+	desk_volume(d, NULL);
+	stop_all(d, outage);
 	restart(d, 0);
 }
 
@@ -207,6 +212,67 @@ static void that_wait_is_bounded_and_ends_with_a_warning(void **state)
 		assert_int_equal(has_warned(&d), outage != CLEAN_REBOOT);
 		desk_close(&d);
 	}
+}
+
+static void return_first_with_a_minimum(struct desk *d)
+{
+	COMMAND(cmd, set, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+
+	desk_cluster(d, 3);
+	layout.replicas = 3;
+	set.pool = d->c.pool;
+	set.layout = &layout;
+	set.min_write_replicas = 2;
+	must(&d->c, &cmd);
+	desk_pass(d, 2000);
+	desk_volume(d, NULL);
+	assert_int_equal(in_state(d, 3), 16);
+	stop_all(d, POWER_CUT);
+	restart(d, 0);
+}
+
+static void with_a_write_minimum_it_outlasts_the_grace_period(void **state)
+{
+	struct desk d;
+
+	return_first_with_a_minimum(&d);
+	expect_wait(&d, 300);
+	assert_true(has_warned(&d));
+	desk_close(&d);
+
+	return_first_with_a_minimum(&d);
+	desk_pass(&d, 200000);
+	restart(&d, 1);
+	desk_pass(&d, 100);
+	for (uint32_t pg = 0; pg < 16; pg++)
+		assert_int_equal(mdm_row_current(row(&d, pg)), 2);
+	assert_false(has_warned(&d));
+	desk_close(&d);
+}
+
+/* No primary builds here, so the extra replicas are still missing at the power cut. */
+static void a_replica_in_protected_maintenance_returns(void **state)
+{
+	COMMAND(cmd, enter, Maintain, MAINTAIN, CMD_MAINTAIN, maintain);
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	enter.kind = PB__KIND__KIND_SDS;
+	enter.id = d.c.sds[1];
+	enter.mode = PB__MAINTENANCE__MAINTENANCE_PROTECTED;
+	must(&d.c, &cmd);
+	desk_pass(&d, 1000);
+	assert_int_equal(in_state(&d, 2), 16);
+	stop_all(&d, POWER_CUT);
+	for (unsigned i = 0; i < 3; i++)
+		restart(&d, i);
+	desk_pass(&d, 3000);
+	for (uint32_t pg = 0; pg < 16; pg++)
+		assert_int_equal(mdm_row_current(row(&d, pg)), 2);
+	assert_false(has_warned(&d));
+	desk_close(&d);
 }
 
 static void begin_to_open(struct desk *d, unsigned i)
@@ -281,6 +347,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_salvaged_replica_is_not_called_current),
 		cmocka_unit_test(a_lone_replica_waits_after_a_power_cut),
 		cmocka_unit_test(that_wait_is_bounded_and_ends_with_a_warning),
+		cmocka_unit_test(with_a_write_minimum_it_outlasts_the_grace_period),
+		cmocka_unit_test(a_replica_in_protected_maintenance_returns),
 		cmocka_unit_test(after_a_crash_it_waits_for_a_disk_that_is_being_opened),
 		cmocka_unit_test(a_failed_device_is_not_awaited),
 		cmocka_unit_test(before_the_upgrade_no_crash_is_recorded),

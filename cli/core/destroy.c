@@ -86,7 +86,7 @@ static struct ash_error ask(struct cli_args *a, const struct ash_destructive *ro
 {
 	const struct cli_value *subject = subject_of(a, row);
 	bool retains = row->kind == ASH_DESTROYS_VOLUMES || row->kind == ASH_DESTROYS_CONTENTS;
-	ash_auto_free char *doomed = cli_losses_foresee(a, losses);
+	ash_auto_free char *doomed = cli_losses_foresee(losses);
 	const char *undo = retains && !cli_losses_are_retained(losses) ? NULL : row->undo;
 	char question[80];
 

@@ -6,8 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/replication/replication.h"
 #include "cli/server/agents.h"
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/pb.h"
 #include "common/map/replication/replication.h"
 
@@ -47,14 +49,38 @@ static bool goes_with(const struct cli_args *a, const Pb__Map *map, const Pb__Vo
 	return mode && descends_from(map, vol, named->id);
 }
 
-static bool is_at_risk(const struct cli_args *a, const Pb__Map *map,
-		       const struct cli_value *subject, const Pb__Volume *vol)
+static bool is_test_clone(const struct cli_args *a, const Pb__Reply *groups, uint64_t volume)
+{
+	const Pb__GroupStatus *g =
+		groups ? cli_replication_find(groups->query->replication, cli_text(a, "group"),
+					      &(struct ash_error){0})
+		       : NULL;
+
+	for (size_t i = 0; g && i < g->n_test_volumes; i++)
+		if (g->test_volumes[i] == volume)
+			return true;
+	return false;
+}
+
+/* For a command that names no volume. Others may delete or revert theirs at the same time. */
+static bool is_implied(const struct cli_args *a, const Pb__Map *map, const Pb__Reply *groups,
+		       const Pb__Volume *vol)
+{
+	const Pb__Volume *former;
+
+	if (!strcmp(a->verb->noun, "replication"))
+		return is_test_clone(a, groups, vol->id);
+	if (!is_given(a, "in-place"))
+		return is_given(a, "group") && vol->group == cli_number(a, "group");
+	former = ASH_PB_FIND(map, deleted_volumes, id, cli_number(a, "id"));
+	return former && former->contents_of == vol->id;
+}
+
+static bool is_named(const struct cli_args *a, const Pb__Map *map, const struct cli_value *subject,
+		     const Pb__Volume *vol)
 {
 	const Pb__Volume *named;
 
-	if (!subject)
-		return !is_given(a, "group") || strcmp(a->verb->noun, "snapshot") != 0 ||
-		       vol->group == cli_number(a, "group");
 	for (size_t i = 0; i + 1 < subject->count; i++)
 		if (!strcmp(subject->list[i], vol->name))
 			return true;
@@ -62,14 +88,30 @@ static bool is_at_risk(const struct cli_args *a, const Pb__Map *map,
 	return named && goes_with(a, map, named, vol);
 }
 
-static Pb__Reply *query(const struct cli_args *a, const Pb__Selection *select)
+static struct cli_args briefly(const struct cli_args *a)
 {
 	struct cli_args step = *a;
-	struct ash_error err;
 
 	step.deadline_ms = cli_now_ms() + (a->timeout_ms < QUERY_MS ? a->timeout_ms : QUERY_MS);
+	return step;
+}
+
+static Pb__Reply *query(const struct cli_args *a, const Pb__Selection *select)
+{
+	struct cli_args step = briefly(a);
+	struct ash_error err;
+
 	return select ? cli_query_selected(&step, "map", select, &err)
 		      : cli_query(&step, "map", &err);
+}
+
+static Pb__Reply *query_groups(const struct cli_args *a)
+{
+	struct cli_args step = briefly(a);
+	struct ash_error err;
+
+	return strcmp(a->verb->noun, "replication") != 0 ? NULL
+							 : cli_replication_query(&step, &err);
 }
 
 void cli_losses_begin(const struct cli_args *a, const struct ash_destructive *row,
@@ -77,6 +119,7 @@ void cli_losses_begin(const struct cli_args *a, const struct ash_destructive *ro
 {
 	struct cli_losses l = {.row = row};
 	Pb__Selection select = PB__SELECTION__INIT;
+	cli_auto_reply Pb__Reply *groups = query_groups(a);
 	const Pb__Map *map;
 
 	if (subject) {
@@ -88,7 +131,9 @@ void cli_losses_begin(const struct cli_args *a, const struct ash_destructive *ro
 	if (map)
 		l.at_risk = (const Pb__Volume **)ash_xcalloc(map->n_volumes + 1, sizeof(void *));
 	for (size_t i = 0; map && i < map->n_volumes; i++)
-		if (!map->volumes[i]->owner && is_at_risk(a, map, subject, map->volumes[i]))
+		if (!map->volumes[i]->owner &&
+		    (subject ? is_named(a, map, subject, map->volumes[i])
+			     : is_implied(a, map, groups, map->volumes[i])))
 			l.at_risk[l.count++] = map->volumes[i];
 	*ret_losses = l;
 }
@@ -109,11 +154,9 @@ static char *names_of(const Pb__Volume *const *volumes, size_t count)
 	return text;
 }
 
-char *cli_losses_foresee(const struct cli_args *a, const struct cli_losses *l)
+char *cli_losses_foresee(const struct cli_losses *l)
 {
-	return l->count && (l->row->subject || !strcmp(a->verb->noun, "snapshot"))
-		       ? names_of(l->at_risk, l->count)
-		       : NULL;
+	return l->count ? names_of(l->at_risk, l->count) : NULL;
 }
 
 bool cli_losses_are_retained(const struct cli_losses *l)
@@ -192,15 +235,35 @@ static void report_deleted(const struct cli_args *a, const struct cli_losses *l,
 	}
 }
 
-/* Before the feature "operators", only the parent tells whose contents they were. */
-static const Pb__Volume *find_former(const struct cli_losses *l, const Pb__Map *map, uint64_t id)
+static bool marks_contents(const Pb__Map *map)
 {
+	return map->system && ash_gate_has(ASH_GATE_OF(map->system), ASH_GATE_OPERATORS);
+}
+
+/*
+ * Before the feature "operators", former contents are the only snapshot that no cut has made. Their
+ * parent is the volume, unless that has left the vtree.
+ */
+static bool is_former(const Pb__Map *map, const Pb__Volume *vol, const Pb__Volume *was,
+		      const Pb__Volume *now)
+{
+	if (marks_contents(map))
+		return vol->contents_of == was->id;
+	return vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT && !vol->group &&
+	       vol->vtree == was->vtree &&
+	       vol->parent == (now->vtree == was->vtree ? was->id : was->parent);
+}
+
+static const Pb__Volume *find_former(const struct cli_losses *l, const Pb__Map *map,
+				     const Pb__Volume *was, const Pb__Volume *now)
+{
+	const Pb__Map *before = l->before->query->map;
+
 	for (size_t i = map->n_deleted_volumes; i-- > 0;) {
 		const Pb__Volume *vol = map->deleted_volumes[i];
 
-		if (vol->deleted_version > l->before->query->map->version &&
-		    (vol->contents_of == id ||
-		     (vol->parent == id && strstr(vol->name, "-before-revert"))))
+		if (vol->deleted_version > before->version && is_former(before, vol, was, now) &&
+		    !cli_find(before->volumes, before->n_volumes, vol->id))
 			return vol;
 	}
 	return NULL;
@@ -224,7 +287,7 @@ static void report_overwritten(const struct cli_args *a, const struct cli_losses
 
 	if (!now || now->revert_request == was->revert_request)
 		return;
-	former = find_former(l, map, was->id);
+	former = find_former(l, map, was, now);
 	equal = find_equal_snapshot(l->before->query->map, was);
 	snprintf(what, sizeof(what), "the former data of \"%s\"", was->name);
 	if (former) {
@@ -252,7 +315,7 @@ void cli_losses_report(const struct cli_args *a, const struct cli_losses *l, boo
 		ids[i] = l->at_risk[i]->id;
 	select.volume_ids = ids;
 	select.n_volume_ids = l->count;
-	after = query(a, &select);
+	after = query(a, is_deletion(l) || marks_contents(l->before->query->map) ? &select : NULL);
 	fflush(a->out);
 	if (after && is_deletion(l))
 		report_deleted(a, l, after->query->map);

@@ -17,7 +17,7 @@ struct cli_losses {
 void cli_losses_begin(const struct cli_args *a, const struct ash_destructive *row,
 		      const struct cli_value *subject, struct cli_losses *ret_losses);
 /* The names of the volumes at risk, or NULL if they are unknown. The caller frees them. */
-char *cli_losses_foresee(const struct cli_args *a, const struct cli_losses *l);
+char *cli_losses_foresee(const struct cli_losses *l);
 /* False if one of their pools has no retention. */
 bool cli_losses_are_retained(const struct cli_losses *l);
 /* Notes on stderr what was lost, and the command that undoes it. */

@@ -51,3 +51,15 @@ def test_a_script_of_the_last_release_runs_as_before(cluster_of):
     c.ashlar(*setting, build=NEW)
     assert run_script(c, NEW) == expected
     assert run_script(c, c.old) == expected
+
+
+def test_former_data_is_found_before_the_upgrade(cluster_of):
+    c = cluster_of("0.6.0")
+    c.up(mdms=1, sdss=2)
+    for line in ("pool set pool1 --undelete-retention 1d", "volume create a --size 1MiB", "volume create b --size 1MiB",
+                 "snapshot create s --volume a", "volume map a sdc1", "volume unmap a sdc1"):
+        c.ashlar(*line.split())
+    for line in "snapshot revert s --volume a", "volume copy a b --replace":
+        notes = c.attempt(*line.split(), build=NEW).stderr
+        newest = max(int(each["id"]) for each in c.ashlar("volume", "list-deleted")["deleted_volumes"])
+        assert f"to get it as a snapshot, run `ashlar volume undelete --id {newest}`" in notes

@@ -10,6 +10,7 @@ from lib.clock import YEAR, restart_with_clock
 from lib.replication import (SMALL, active_daemon, events, group, pair, reasons, route, sync, wait_connected,
                              wait_copied, wait_group, write)
 from lib.snapshots import KIB, MIB, assert_contents, contents, refused, wait_space
+from lib.terminal import answer
 from lib.wait import wait_until
 
 
@@ -52,7 +53,10 @@ def test_failover_promotion_failback_and_test(sites):
     write(dr, "b-test", (0, b"t" * 4096))
     sync(main)
     assert_contents(dr, {"a-test": tested})
-    dr.ashlar("replication", "test", "g", "--end")
+    dr.ashlar("volume", "create", "other", "--size", "1MiB")
+    said = answer([f"{dr.bin}/ashlar", "replication", "test", "g", "--end"], dr.env | {"ASHLAR_CONFIRM": "on"}, "y",
+                  meanwhile=lambda: dr.ashlar("volume", "delete", "other"))
+    assert 'the deletion of "a-test", "b-test" cannot be undone' in said and "other" not in said
 
     write(main, "b", (0, b"last" * 1024))
     main.ashlar("volume", "map", "b", "sdc1")

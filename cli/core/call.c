@@ -323,14 +323,43 @@ void cli_name_objects(const struct cli_args *a, Pb__Admin *admin)
 			*names[i].name = cli_text(a, names[i].option);
 }
 
+/*
+ * The MDM answers so only while a purge makes progress. The merge of a large snapshot takes long,
+ * so that time counts only against a --timeout that was given.
+ */
+static bool awaits_purge(const struct cli_args *a, const struct ash_error *err, uint64_t asked_ms)
+{
+	uint64_t waited_ms = cli_now_ms() - asked_ms;
+	static bool told;
+
+	if (err->cause != ASH_CAUSE_PURGING)
+		return false;
+	if (!a->timeout_given)
+		((struct cli_args *)a)->deadline_ms += waited_ms + POLL_MS;
+	else if (cli_left_ms(a) < waited_ms + ANSWER_MS) /* a time-out would hide the outcome */
+		return false;
+	if (!told && !a->json)
+		fputs("ashlar: note: waiting for the space of deleted volumes and snapshots; see "
+		      "`ashlar snapshot merges`\n",
+		      stderr);
+	told = true;
+	return cli_pause(a);
+}
+
 Pb__Reply *cli_admin(const struct cli_args *a, Pb__Admin admin, struct ash_error *ret_err)
 {
 	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Reply *reply;
+	uint64_t asked_ms;
 
 	cli_name_objects(a, &admin);
 	req.r_case = PB__REQUEST__R_ADMIN;
 	req.admin = &admin;
-	return cli_ask(a, NULL, &req, false, ret_err);
+	do {
+		asked_ms = cli_now_ms();
+		reply = cli_ask(a, NULL, &req, false, ret_err);
+	} while (!reply && awaits_purge(a, ret_err, asked_ms));
+	return reply;
 }
 
 Pb__Reply *cli_change(const struct cli_args *a, Pb__Command__CCase c_case, void *body,

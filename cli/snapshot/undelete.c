@@ -39,7 +39,7 @@ static bool purges(const struct cli_args *a)
 	return a->verb->opts == cli_purge_opts;
 }
 
-static struct ash_error send_undelete(const struct cli_args *a, uint64_t id, char *name)
+static struct ash_error send_undelete(const struct cli_args *a, uint64_t id)
 {
 	Pb__CmdUndelete c = PB__CMD_UNDELETE__INIT;
 	struct ash_error err = ash_error_ok();
@@ -47,7 +47,6 @@ static struct ash_error send_undelete(const struct cli_args *a, uint64_t id, cha
 	struct cli_args step = *a;
 
 	c.volume = id;
-	c.name = name;
 	c.purge = purges(a);
 	step.deadline_ms = cli_now_ms() + a->timeout_ms;
 	reply = cli_change(&step, PB__COMMAND__C_UNDELETE, &c, &err);
@@ -68,7 +67,7 @@ static int whole_deletion(const struct cli_args *a)
 
 		if (vol->deleted_version != cli_number(a, "deletion"))
 			continue;
-		err = send_undelete(a, vol->id, (char *)"");
+		err = send_undelete(a, vol->id);
 		if (ash_failed(&err) && !ash_failed(&first)) {
 			first = err;
 			ash_error_wrap(&first, "deleted volume %" PRIu64 ": ", vol->id);
@@ -114,7 +113,6 @@ static struct ash_error check_in_place(const Pb__Map *map, const Pb__Volume *for
 	return ash_error_ok();
 }
 
-/* The data is an ordinary snapshot between the steps, so an interruption loses nothing. */
 static int in_place(const struct cli_args *a)
 {
 	struct ash_error err = ash_error_ok();
@@ -122,36 +120,16 @@ static int in_place(const struct cli_args *a)
 	const Pb__Map *map = before ? before->query->map : NULL;
 	const Pb__Volume *former =
 		map ? ASH_PB_FIND(map, deleted_volumes, id, cli_number(a, "id")) : NULL;
-	Pb__CmdVolumeDelete leftover = PB__CMD_VOLUME_DELETE__INIT;
 	Pb__CmdRevert c = PB__CMD_REVERT__INIT;
-	char name[ASH_NAME_MAX + 1];
-	cli_auto_reply Pb__Reply *deleted = NULL;
 	Pb__Reply *reply;
 
 	if (map)
 		err = check_in_place(map, former);
 	if (!former || ash_failed(&err))
 		return cli_fail(a, &err);
-	snprintf(name, sizeof(name), "%s", former->name);
-	if (cli_volume_named(map, name))
-		snprintf(name, sizeof(name), "%.40s-%" PRIu64, former->name, former->id);
-	err = send_undelete(a, former->id, name);
-	if (ash_failed(&err))
-		return cli_fail(a, &err);
 	c.volume = former->contents_of;
-	c.source = former->id;
+	c.former = former->id;
 	reply = cli_change_once(a, PB__COMMAND__C_REVERT, &c, &c.request, (char *)"", &err);
-	if (!reply)
-		ash_error_wrap(
-			&err,
-			"the former data is now snapshot \"%s\", but the revert to it failed: ",
-			name);
-	leftover.volume = former->id;
-	leftover.purge = true;
-	deleted = reply ? cli_change(a, PB__COMMAND__C_VOLUME_DELETE, &leftover, &err) : NULL;
-	if (reply && !deleted)
-		fprintf(stderr, "ashlar: warning: snapshot \"%s\" may be left over: %s\n", name,
-			err.message);
 	return cli_show_outcome(a, reply, &err, "volume \"%s\" has its former data again",
 				cli_volume_name(map, c.volume));
 }

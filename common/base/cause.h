@@ -45,6 +45,10 @@ enum ash_cause {
 	ASH_CAUSE_OLDER_OPENING = 22,	  /* start the original; the image cannot be accepted */
 	ASH_CAUSE_ACTIVATION_DELAYED =
 		23, /* each unavailable PG has a current replica that is up */
+
+	/* More errors */
+	ASH_CAUSE_MIGRATING = 24, /* only a migration is in the command's way */
+	ASH_CAUSE_PURGING = 25,	  /* a purge is making room for the command, so repeat it */
 };
 
 enum ash_message_kind {

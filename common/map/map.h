@@ -190,6 +190,7 @@ struct ash_map_layer {
 	uint64_t merge_into, merge_since;
 	bool thick, frozen;
 	bool fork; /* read only through its children, of which it has several */
+	bool merges_on_purge;
 	/* Use ash_map_seal_goal(). */
 	bool no_seal;
 	uint64_t seal_request;

@@ -582,6 +582,7 @@ static int layer_fill(struct ash_map *map, void *obj, const void *p)
 		.thick = pb->thick,
 		.frozen = pb->frozen,
 		.fork = pb->fork,
+		.merges_on_purge = pb->merges_on_purge,
 		.no_seal = pb->no_seal,
 		.seal_request = pb->seal_request,
 	};

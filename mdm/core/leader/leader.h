@@ -159,6 +159,7 @@ struct ledger_device {
 	uint32_t reported_pgs;		       /* in sync at its last heartbeat */
 	bool has_accounts; /* it sends a pb.UsageReport, from which the next four are */
 	uint64_t filed_version, barrier, overhead, shard_room;
+	uint64_t mergeable, merges_idle_as_of; /* see pb.UsageReport */
 	uint64_t shard_limit_bytes;	       /* see pb.IncomingBytes */
 	uint64_t unreported_growth;	       /* see ledger_admits_move() */
 	uint64_t cramped_since_ns, cramped_ns; /* a replica could not leave it for lack of room */
@@ -177,16 +178,18 @@ struct ledger_barrier {
 struct ledger_purge {
 	size_t volumes;	    /* that are purgeable */
 	uint64_t bytes;	    /* of the used space, that count as free */
+	uint64_t reserved;  /* the same, of what migrations have reserved */
 	uint64_t assumed;   /* to be freed, while a command is tried */
 	bool defers_writes; /* those that find no room are retried, since a purge will make some */
 	bool refused;	    /* a replica had no room meanwhile */
-	unsigned streak;    /* of purges that followed each other closely */
+	/* The purges since the pool last had room for writes, and for a command. */
+	unsigned write_rounds, command_rounds;
 	/* The purges of these map versions have not freed their space yet. */
 	bool freeing;
 	uint64_t since_version, until_version;
-	uint64_t expected;	    /* the most that they free */
-	uint64_t left, progress_ns; /* a measure of the work, and when it last changed */
-	uint64_t report_serial;	    /* of the barrier whose reports show the result; 0: none yet */
+	uint64_t expected;	/* the most that they free */
+	bool has_work;		/* the devices are still dropping or merging their layers */
+	uint64_t report_serial; /* of the barrier whose reports show the result; 0: none yet */
 };
 
 /* Mostly as of the last update. */

@@ -8,6 +8,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/migration/purgeable_migrations.h"
 #include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_outvoted.h"
@@ -266,8 +267,14 @@ static bool has_volume(const struct mdm_state *st, uint64_t pool, const Pb__Comm
 			return true;
 		purgeable |= vol->pool == pool;
 	}
-	return mdm_migration_into(st, pool) || mdm_pool(st, pool)->n_migrations ||
-	       (purgeable && !mdm_check(st, cmd).code);
+	MDM_EACH_MIGRATION(st, source, m) {
+		if (source->id != pool && m->target != pool)
+			continue;
+		if (!migration_is_purgeable(st, m))
+			return true;
+		purgeable = true;
+	}
+	return purgeable && !mdm_check(st, cmd).code;
 }
 
 /* A pool that the command takes a device from, and whose groups seem to hold something though the
@@ -330,12 +337,18 @@ void admin_forget_idle_pools(struct svc_call *call)
 
 	c.kind = PB__KIND__KIND_POOL;
 	c.id = idle_pool(call->svc->st, call->cmd);
+	call->poll = NULL;
 	if (!c.id) {
 		svc_admin_propose(call);
 		return;
 	}
 	cmd.c_case = PB__COMMAND__C_LEAVE;
 	cmd.leave = &c;
+	if (migrations_give_way(call->svc, &cmd)) {
+		call->poll = admin_forget_idle_pools;
+		call->give_up = svc_admin_propose;
+		return;
+	}
 	call->give_up = svc_give_up;
 	by.idempotency.given = false; /* the receipt belongs to the removal itself */
 	call->flying++;

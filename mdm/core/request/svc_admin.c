@@ -5,6 +5,7 @@
 #include "mdm/core/apply/terms.h"
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/migration/purgeable_migrations.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/hooks.h"
 #include "mdm/core/request/svc_terms.h"
@@ -131,6 +132,7 @@ void svc_admin_propose(struct svc_call *call)
 	if (waits_for_room(call))
 		return;
 	err = mdm_check(call->svc->st, cmd);
+	wait |= err.cause == ASH_CAUSE_MIGRATING && migrations_give_way(call->svc, cmd);
 	if (!ash_failed(&err) && command->check_leader)
 		err = command->check_leader(call, &wait);
 	if (!ash_failed(&err) && takes_room(cmd)) {

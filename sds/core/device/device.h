@@ -66,6 +66,15 @@ struct sds_merge_state {
 	uint64_t fold_ns;	   /* folds wait for room until then */
 	uint64_t grow_ns;	   /* and so do chunks whose merge takes more than it frees */
 	uint64_t waited_gen;	   /* of the newest row for whose replicas a copy has waited */
+	/* The map versions with which this pass and the last one began; 0 if they had work. */
+	uint64_t pass_version, idle_version;
+};
+
+/* What the merges after a purge would free on a device (overlap.c). */
+struct sds_overlap_state {
+	uint64_t cursor, begun_ns, next_ns; /* of the table scan */
+	uint64_t version, used;		    /* of the map and the store when it began */
+	uint64_t counted, bytes;	    /* by this pass so far, and by the last one */
 };
 
 /* How far a device is with pruning forks (prune.c). */
@@ -161,6 +170,7 @@ struct sds_dev {
 	struct sds_outvoted outvoted;
 	struct sds_scrub_state scrub;
 	struct sds_merge_state merge;
+	struct sds_overlap_state overlap;
 	struct sds_prune_state prune;
 	struct seal_device *seal; /* NULL until its pool seals */
 	uint64_t layers_version;  /* the last layer change passed to its label */

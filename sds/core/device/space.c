@@ -149,6 +149,8 @@ void space_report(struct sds_dev *dev, Pb__DeviceStats *stats, bool listed)
 	report->shard_room_bytes = room_for(dev, SDS_SPACE_SHARDS) * ASH_CHUNK_BYTES;
 	if (!report->version)
 		return;
+	report->mergeable_bytes = dev->overlap.bytes;
+	report->merges_idle_as_of = dev->merge.idle_version;
 	for (enum account_role role = 0; role < ACCOUNT_ROLES; role++) {
 		struct ash_usage sum = accounts_sum(dev, role);
 

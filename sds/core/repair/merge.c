@@ -26,9 +26,11 @@ void merge_layers_changed(struct sds *s)
 
 	m->runs = 0;
 	m->since = 0;
+	m->on_purge = false;
 	m->step_ended = true;
 	prune_layers_changed(s);
 	while ((layer = ash_map_next_layer(s->map, layer ? layer->id : 0))) {
+		m->on_purge |= layer->merges_on_purge;
 		if (!layer->merge_since)
 			continue;
 		m->run = ash_xrealloc(m->run, (m->runs + 1) * sizeof(*m->run));
@@ -109,13 +111,41 @@ uint64_t merge_newest(const struct sds *s, const struct ash_map_layer *layer)
 	return layer->id;
 }
 
+const struct sds_pg *merge_led_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+{
+	const struct sds_pg *pg = pg_of(dev->s, layer, chunk);
+
+	if (!pg || pg->row.primary == ASH_NO_PRIMARY)
+		return NULL;
+	return pg->row.replica[pg->row.primary].device == dev->id ? pg : NULL;
+}
+
+/* The leader lets writes wait for a merge until every device reports an idle pass. */
+static void note_work(struct sds_merge_state *m)
+{
+	m->pass_version = m->idle_version = 0;
+}
+
+/* Unlike the wait for a maintenance, this ends by itself. */
+static bool is_paused(const struct sds_pg *pg)
+{
+	return pg_defers_stamps(pg) || (witness_is_returning(pg) && !pg->peer_lacks_room);
+}
+
 static const struct ash_map_layer *mergeable(struct sds_dev *dev, const struct sds_chunk_info *info)
 {
 	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, sds_twin_layer(info->node));
-	const struct sds_pg *pg =
-		layer && layer->merge_into ? op_background_pg(dev, layer->id, info->chunk) : NULL;
+	const struct sds_pg *pg;
 
+	if (!layer || !layer->merge_into)
+		return NULL;
+	pg = op_background_pg(dev, layer->id, info->chunk);
+	if (pg ? is_paused(pg) : merge_led_pg(dev, layer->id, info->chunk) != NULL)
+		note_work(&dev->merge);
 	if (!pg || merge_error_is_recent(dev->s, layer->id, info->chunk))
+		return NULL;
+	/* Writes may be waiting, and each attempt on such a chunk would cost a pause. */
+	if (dev->space.claim && info->bytes && !pg_may_copy_old_data(pg))
 		return NULL;
 	if (dev->s->port->turn_ns < dev->merge.fold_ns && merge_needs_fold(dev, layer, info->chunk))
 		return NULL;
@@ -140,10 +170,13 @@ static const struct ash_map_layer *find_chunk(struct sds_dev *dev, uint64_t now)
 		while (!layer && sds_store_next(dev->store, &m->cursor, &budget, &info))
 			layer = mergeable(dev, &info);
 	m->layer = layer ? layer->id : 0;
-	if (layer)
+	if (layer) {
 		m->chunk = info.chunk;
-	else if (!m->cursor)
+	} else if (!m->cursor) {
 		m->next_ns = now + PASS_PAUSE_MS * MS;
+		m->idle_version = m->pass_version;
+		m->pass_version = ash_map_version(dev->s->map);
+	}
 	return layer;
 }
 
@@ -152,6 +185,8 @@ void merge_attempt_ended(struct sds_dev *dev)
 	if (!dev->merge.advanced) { /* the next pass tries again */
 		dev->merge.layer = 0;
 		dev->merge.next_ns = sds_now(dev->s) + FAILURE_PAUSE_MS * MS;
+	} else {
+		note_work(&dev->merge);
 	}
 	dev->merge.busy = false;
 	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
@@ -234,6 +269,8 @@ void merge_turn(struct sds *s)
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
 		prune_turn(dev);
+		if (s->ticked && (m->on_purge || dev->overlap.version))
+			overlap_tick(dev);
 		if (!m->runs)
 			dev->merge.cursor = 0;
 		else if (dev->state == DEV_OPEN && !dev->merge.busy && dev_answers(dev) &&

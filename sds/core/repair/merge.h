@@ -18,6 +18,7 @@ struct sds_merges {
 	size_t runs;
 	uint64_t since; /* the highest merge_since among them */
 	bool step_ended;
+	bool on_purge;		    /* a layer has merges_on_purge */
 	struct ash_htab unreadable; /* merge_errors.c */
 	struct sds_branch *branch;  /* sorted by fork */
 	size_t branches;
@@ -49,6 +50,8 @@ bool merge_layer_is_empty(const struct sds *s, const struct ash_htab *busy,
 void merge_free_all(struct sds *s);
 /* The newest layer of the run that @layer, a source, belongs to. */
 uint64_t merge_newest(const struct sds *s, const struct ash_map_layer *layer);
+/* The chunk's PG if the map makes @dev its primary, whether or not it is ready; else NULL. */
+const struct sds_pg *merge_led_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk);
 /* The job that sds_seal_events.fold has started is over. @status: as for seal_job_end(). */
 void merge_fold_ended(struct sds_dev *dev, int status);
 /* A step or fold is over. It has set dev->merge.advanced if it has merged something. */
@@ -59,6 +62,9 @@ void merge_growth_refused(struct sds_dev *dev);
 /* prune.c: frees the chunks of forks that no volume reads any more, and hidden stubs */
 void prune_layers_changed(struct sds *s);
 void prune_turn(struct sds_dev *dev);
+
+/* overlap.c: counts what the merges after a purge would free. Call on each tick. */
+void overlap_tick(struct sds_dev *dev);
 
 /* merge_step.c: one step on the chunk in dev->merge, under one lock */
 /* Whether the chunk of the source @layer needs a fold next, and not a step. */

@@ -168,6 +168,43 @@ def test_a_cancelled_migration_takes_the_space(c):
     assert c.ashlar("volume", "show", "v")["pool"] == "pool1" and not deleted(c)
 
 
+@pytest.mark.parametrize("subject", ["devices", pytest.param("pool", marks=pytest.mark.full),
+                                     pytest.param("class", marks=pytest.mark.full)])
+def test_a_migration_of_deleted_data_gives_way_to_a_removal(c, subject):
+    add_pool(c, "--pgs", "32", device_mib=256)
+    run_lines(c, "class create gold --iops-limit 100000\npool set pool2 --default-class gold")
+    fill(c, "v", share(c, 30), "--pool", "pool1")
+    devices = [each["name"] for each in c.ashlar("device", "list")["devices"] if each["pool"] == "pool2"]
+    with start_partly(c, "v", "pool2", 0):
+        run_lines(c, "volume delete v\npool set pool2 --default-class none")
+        assert "still has device" in refused(c, "pool", "delete", "pool2")
+        assert deleted(c) == ["v"] and migrations(c)
+        if subject == "class":
+            run_lines(c, "class delete gold")
+        else:
+            for name in devices:
+                c.ashlar("device", "remove", name, *["--force"] * (subject == "pool"))
+    if subject != "class":
+        wait_until("the devices to go", 60, lambda: len(c.ashlar("device", "list")["devices"]) == len(devices))
+        run_lines(c, "pool delete pool2")
+    assert not deleted(c) and not migrations(c)
+
+
+@pytest.mark.full
+def test_a_command_outwaits_a_slow_merge(c):
+    part = share(c, 37)
+    fill(c, "v", part)
+    run_lines(c, "snapshot create s --volume v")
+    with attached(c, "v") as disk:
+        assert write_chunks(disk, part, b"b", MIB) == part
+    run_lines(c, "snapshot delete s\npool set pool1 --rebuild-grace 25s")
+    wait_space(c, "pool", "pool1", used=part, purgeable=part)
+    c.control("kill", "sds3")  # a last replica merges nothing during the grace period
+    c.wait_down("sds3")
+    done = c.run("volume", "create", "thick", "--size", f"{share(c, 30)}MiB", "--thick", timeout=120)
+    assert done.returncode == 0 and "waiting for the space" in done.stderr, done.stderr
+
+
 def test_a_promised_volume_does_not_give_way(c):
     part = share(c, 60)
     fill(c, "promised", part)

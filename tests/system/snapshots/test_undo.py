@@ -206,6 +206,18 @@ def test_a_tenant_that_pays_for_writable_snapshots_undoes_a_revert(c):
     assert t.usage() == (1, 1, 2)
 
 
+@pytest.mark.parametrize(("name", "retention", "quota"), [("firm", "--undelete-retention 1d", 2),
+                                                          ("lax", "--undelete-purgeable on", 1)])
+def test_a_tenant_at_its_quota_undoes_a_revert(c, name, retention, quota):
+    t = Tenant(c, name, "2MiB", "--max-volumes", "1", "--max-snapshots", str(quota))
+    run_lines(c, f"pool set pool1 {retention}")
+    run_lines(t.cli, "volume create v --size 2MiB\nsnapshot create s --volume v")
+    notes = slip(t.cli, "snapshot revert s --volume v")
+    assert refusal(t.cli, "snapshot create more --volume v")[0] == "quota-exceeded"
+    undo(t.cli, undo(t.cli, notes))
+    assert t.usage() == (1, quota, 2)
+
+
 def test_the_api_says_what_its_operations_destroy(c):
     api = Native(c)
     operations = {each["operationId"]: (method, each) for path in api.document["paths"].values()

@@ -166,6 +166,53 @@ static void an_early_purge_spares_what_was_promised(void **state)
 	assert_non_null(mdm_volume(c.st, base));
 }
 
+static int put_back(uint64_t volume, uint64_t former)
+{
+	COMMAND(cmd, body, Revert, REVERT, CMD_REVERT, revert);
+
+	body.volume = volume;
+	body.former = former;
+	return run(&c, &cmd);
+}
+
+static const Pb__Volume *only_deleted(void)
+{
+	assert_int_equal(COUNT(DELETED_VOLUME), 1);
+	return c.st->table[PB__KIND__KIND_DELETED_VOLUME].obj[0];
+}
+
+static void former_contents_change_places_with_the_present_ones(void **state)
+{
+	uint64_t snap = snapshot(base), head, former;
+
+	make_purgeable();
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	head = mdm_volume(c.st, base)->layer;
+	assert_int_equal(unmap_volume(&c, base, sdc, true), 0);
+	assert_int_equal(revert(base, snap), 0);
+	former = only_deleted()->id;
+	assert_int_equal(put_back(snap, former), ASH_E_INVALID);
+	assert_int_equal(put_back(base, snap), ASH_E_NOT_FOUND);
+	assert_int_equal(put_back(base, former), 0);
+	assert_int_equal(mdm_volume(c.st, base)->layer, head);
+	assert_int_equal(only_deleted()->layer, mdm_volume(c.st, snap)->layer);
+	assert_int_equal(put_back(base, former), ASH_E_NOT_FOUND);
+}
+
+static void former_contents_wait_for_their_last_writer(void **state)
+{
+	uint64_t snap = snapshot(base), former;
+
+	make_purgeable();
+	assert_int_equal(revert(base, snap), 0);
+	former = only_deleted()->id;
+	assert_int_equal(undelete(former, false), 0);
+	assert_int_equal(map_volume(&c, former, sdc, false), 0);
+	assert_int_equal(open_volume(&c, former, sdc), 0);
+	assert_int_equal(delete_volume(former, PB__DELETE_MODE__DELETE_ONLY_ME, true), 0);
+	assert_int_equal(put_back(base, former), ASH_E_STATE);
+}
+
 static void removal_modes(void **state)
 {
 	/* base -> a -> b -> d, base -> e; bits of the survivors when a is named */
@@ -704,6 +751,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		TEST(removal_modes),
 		TEST(limits),
+		TEST(former_contents_change_places_with_the_present_ones),
+		TEST(former_contents_wait_for_their_last_writer),
 		TEST(purgeable_snapshots_give_way_at_the_depth_limit),
 		TEST(an_early_purge_spares_what_was_promised),
 		TEST(generations_of_clones_are_explained),

@@ -4,6 +4,7 @@
 
 #include "common/attr/settings.h"
 #include "mdm/core/apply/classes/classes.h"
+#include "mdm/core/state/migration/tables.h"
 
 #define KIND(name) PB__KIND__KIND_##name
 #define OP(name) PB__CLASS_OP__CLASS_##name
@@ -65,12 +66,6 @@ static struct ash_error check_unused(const struct mdm_state *st, const Pb__Servi
 				"class \"%s\" is the default of storage pool \"%s\"; run `ashlar pool set %s --protection-domain %s --default-class none` first",
 				cls->name, pool->name, pool->name,
 				mdm_name(st, KIND(DOMAIN), pool->domain));
-		for (size_t i = 0; i < pool->n_migrations; i++)
-			if (pool->migrations[i]->target_class == cls->id)
-				return ash_error_make(
-					ASH_E_IN_USE,
-					"a migrating volume will get class \"%s\"; see `ashlar volume list-migrations`",
-					cls->name);
 	}
 	MDM_EACH(st, KIND(VOLUME), Pb__Volume, vol)
 		if (vol->class_id == cls->id)
@@ -78,6 +73,14 @@ static struct ash_error check_unused(const struct mdm_state *st, const Pb__Servi
 				ASH_E_IN_USE,
 				"volume \"%s\" has class \"%s\"; see `ashlar volume list --class %s`",
 				vol->name, cls->name, cls->name);
+	MDM_EACH_MIGRATION(st, source, m)
+		if (m->target_class == cls->id)
+			return ash_error_because(
+				ASH_CAUSE_MIGRATING,
+				ash_error_make(
+					ASH_E_IN_USE,
+					"a migrating volume will get class \"%s\"; see `ashlar volume list-migrations`",
+					cls->name));
 	return ash_error_ok();
 }
 

@@ -87,7 +87,7 @@ void mdm_tables_follow_goals(struct mdm_state *st)
 	}
 }
 
-struct ash_error mdm_check_no_migration_into(const struct mdm_state *st, uint64_t pool)
+static struct ash_error check_no_migration(const struct mdm_state *st, uint64_t pool)
 {
 	const Pb__Migration *m = mdm_migration_into(st, pool);
 
@@ -102,6 +102,13 @@ struct ash_error mdm_check_no_migration_into(const struct mdm_state *st, uint64_
 				      "a migration out of storage pool \"%s\" has not ended yet",
 				      mdm_name(st, PB__KIND__KIND_POOL, pool));
 	return ash_error_ok();
+}
+
+struct ash_error mdm_check_no_migration_into(const struct mdm_state *st, uint64_t pool)
+{
+	struct ash_error err = check_no_migration(st, pool);
+
+	return ash_failed(&err) ? ash_error_because(ASH_CAUSE_MIGRATING, err) : err;
 }
 
 /* ---------------------------------------------------------------- checks */
@@ -144,13 +151,16 @@ static struct ash_error check_target(const struct mdm_state *st, const Pb__Volum
 			"storage pool \"%s\" requires encryption and \"%s\" does not; "
 			"to migrate anyway, add --allow-unencrypted",
 			source->name, target->name);
-	if (source->n_migrations >= MDM_MIGRATIONS_QUEUED_MAX)
-		return ash_error_make(
-			ASH_E_CAPACITY,
-			"storage pool \"%s\" already has %d migrations; wait for some",
-			source->name, MDM_MIGRATIONS_QUEUED_MAX);
 	err = mdm_check_pool_ready(st, target, vol->name);
-	return ash_failed(&err) ? err : check_provisioning(st, vol, target);
+	if (!ash_failed(&err))
+		err = check_provisioning(st, vol, target);
+	if (ash_failed(&err) || source->n_migrations < MDM_MIGRATIONS_QUEUED_MAX)
+		return err;
+	return ash_error_because(
+		ASH_CAUSE_MIGRATING,
+		ash_error_make(ASH_E_CAPACITY,
+			       "storage pool \"%s\" already has %d migrations; wait for some",
+			       source->name, MDM_MIGRATIONS_QUEUED_MAX));
 }
 
 static struct ash_error start_check(const struct mdm_state *st, const Pb__Volume *vol,

@@ -116,7 +116,7 @@ static const char *tie_to_vtree(const struct mdm_state *st, const Pb__Volume *vo
 
 static struct ash_error check_replace(const struct mdm_state *st, const Pb__CmdRevert *c)
 {
-	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
+	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_revert_source(st, c);
 	const char *tie = vol->vtree == source->vtree ? NULL : tie_to_vtree(st, vol, source);
 
 	if (!mdm_sdc_is_temporary(st, source->owner) || !c->delete_source || !c->unchanged_since)
@@ -136,6 +136,12 @@ static struct ash_error check_return(const struct mdm_state *st, const Pb__Volum
 {
 	const char *tie = tie_to_vtree(st, vol, former);
 
+	if (tie && former->deleted_version)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"volume \"%s\" %s, so it cannot return to its former vtree; undelete the "
+			"data without --in-place, and copy it back with `ashlar volume copy --replace`",
+			vol->name, tie);
 	if (tie)
 		return ash_error_make(
 			ASH_E_IN_USE,
@@ -147,7 +153,7 @@ static struct ash_error check_return(const struct mdm_state *st, const Pb__Volum
 
 struct ash_error mdm_check_new_contents(const struct mdm_state *st, const Pb__CmdRevert *c)
 {
-	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
+	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_revert_source(st, c);
 	struct ash_error err = ash_error_ok();
 
 	if (!c->replace && source->contents_of == vol->id && vol->vtree != source->vtree)

@@ -298,7 +298,7 @@ static struct ash_error revert_check(const struct mdm_state *st, const void *bod
 	struct ash_error err = mdm_check_revert(st, c);
 	struct ash_htab checked = {0};
 
-	if (!ash_failed(&err))
+	if (!ash_failed(&err) && !c->former)
 		err = check_member(st, mdm_volume(st, c->source), false, &checked);
 	ash_htab_done(&checked);
 	return err;
@@ -310,7 +310,8 @@ static void revert_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	Pb__Cut *cut = new_cut(st);
 
 	cut->revert = ash_pb_clone(c);
-	add_member(st, cut, mdm_volume(st, c->source));
+	if (!c->former) /* which nothing else writes to, so it needs no freezing */
+		add_member(st, cut, mdm_volume(st, c->source));
 	begin(st, cut, res);
 }
 

@@ -38,7 +38,7 @@ uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent)
 	child->id = mdm_new_id(st);
 	child->parent = parent;
 	child->created = reclaims(st) ? st->making : 0;
-	child->frozen = child->fork = false;
+	child->frozen = child->fork = child->merges_on_purge = false;
 	child->merge_into = child->merge_since = 0;
 	mdm_add(st, PB__KIND__KIND_LAYER, child);
 	return child->id;
@@ -49,6 +49,7 @@ uint64_t mdm_layer_add_child(struct mdm_state *st, uint64_t parent)
 struct node {
 	uint64_t id;
 	uint32_t children, references;
+	uint32_t lasting_children, purgeable_references;
 	uint64_t size;
 	struct node *root; /* has the @size of the vtree's largest volume */
 	Pb__Volume *thick; /* references it */
@@ -107,8 +108,11 @@ static void find_volumes(const struct mdm_state *st, struct tree *t, uint64_t vt
 		if (vol->size > n->root->size)
 			n->root->size = vol->size;
 	}
-	MDM_EACH_BY(st, MDM_DELETED_BY_VTREE, vtree, Pb__Volume, vol)
+	MDM_EACH_BY(st, MDM_DELETED_BY_VTREE, vtree, Pb__Volume, vol) {
 		reference(t, vol->layer);
+		if (vol->purgeable)
+			find_node(t, vol->layer)->purgeable_references++;
+	}
 }
 
 static void find_references(const struct mdm_state *st, struct tree *t,
@@ -152,12 +156,29 @@ static bool is_hidden(const struct node *n)
 	return n && !n->references && n->children == 1;
 }
 
+/* It is still read once the purgeable volumes are gone. */
+static bool is_lasting(const struct node *n)
+{
+	return n->references > n->purgeable_references || n->lasting_children;
+}
+
+/* The mark stays during the merge that a purge has begun. The leader knows what thick ones free. */
+static bool merges_on_purge(const struct tree *t, const Pb__Layer *layer)
+{
+	const struct node *parent = find_node(t, layer->parent);
+
+	return parent && !layer->thick && is_lasting(find_node(t, layer->id)) &&
+	       parent->references == parent->purgeable_references &&
+	       parent->lasting_children == 1 && (!is_hidden(parent) || layer->merges_on_purge);
+}
+
 static void update_layer(struct mdm_state *st, const struct tree *t, Pb__Layer *layer)
 {
 	const Pb__Layer *parent = mdm_layer(st, layer->parent);
 	const struct node *n = find_node(t, layer->id);
 	bool hidden = is_hidden(n), fork = reclaims(st) && !n->references && n->children > 1;
 	uint64_t into = 0, since = 0, size = n->root->size;
+	bool on_purge = merges_on_purge(t, layer);
 
 	if (is_hidden(find_node(t, layer->parent)))
 		into = parent->merge_into ? parent->merge_into : parent->id;
@@ -165,11 +186,12 @@ static void update_layer(struct mdm_state *st, const struct tree *t, Pb__Layer *
 		since = into == layer->merge_into ? layer->merge_since : st->making;
 	if (into == layer->merge_into && since == layer->merge_since && layer->size >= size &&
 	    !(hidden && layer->frozen) && fork == layer->fork && n->no_seal == !!layer->no_seal &&
-	    n->seal_request == layer->seal_request)
+	    n->seal_request == layer->seal_request && on_purge == !!layer->merges_on_purge)
 		return;
 	layer->no_seal = n->no_seal;
 	layer->seal_request = n->seal_request;
 	layer->fork = fork;
+	layer->merges_on_purge = on_purge;
 	layer->merge_into = into;
 	layer->merge_since = since;
 	layer->frozen = layer->frozen && !hidden;
@@ -234,6 +256,8 @@ static void settle(struct mdm_state *st, const struct ash_htab *vtrees)
 			drop_layer(st, layer);
 		else if (parent)
 			parent->children++;
+		if (parent)
+			parent->lasting_children += is_lasting(&t.node[i]);
 		add_sealing(parent, t.node[i].no_seal, t.node[i].seal_request);
 	}
 	for (size_t i = 0; i < t.count; i++) {

@@ -289,14 +289,31 @@ static struct ash_error check_detached(const struct mdm_state *st, const Pb__Vol
 	return err;
 }
 
+/* Its layer becomes the volume's head again, so no client may be left that writes to it. */
+static struct ash_error check_former(const struct mdm_state *st, const Pb__CmdRevert *c)
+{
+	const Pb__Volume *former = mdm_deleted_volume(st, c->former);
+
+	if (former->contents_of != c->volume || c->source || c->replace || c->delete_source ||
+	    c->unchanged_since || *c->snapshot_name)
+		return ash_error_invalid("former", "\"%s\" is not the former data of volume \"%s\"",
+					 former->name,
+					 mdm_name(st, PB__KIND__KIND_VOLUME, c->volume));
+	return check_fenced(st, former);
+}
+
 struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRevert *c)
 {
-	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
+	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_revert_source(st, c);
 	struct ash_error err = check_request(st, c->request);
 	size_t snapshots = *c->snapshot_name != '\0';
 
+	if (c->former && !source)
+		return mdm_no_such(PB__KIND__KIND_DELETED_VOLUME, c->former);
 	if (!vol || !source)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, source ? c->volume : c->source);
+	if (!ash_failed(&err) && c->former)
+		err = check_former(st, c);
 	if (vol == source ||
 	    (vol->vtree != source->vtree && !c->replace && source->contents_of != vol->id))
 		return ash_error_invalid(
@@ -305,7 +322,7 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 			"be another volume of its vtree; see `ashlar snapshot list`",
 			vol->name, source->name);
 	if (!ash_failed(&err))
-		err = mdm_check_purgeable(st, c->purge);
+		err = mdm_check_purgeable(st, c->purge || c->former);
 	if (!ash_failed(&err))
 		err = mdm_check_new_contents(st, c);
 	if (!ash_failed(&err))
@@ -358,14 +375,14 @@ static const char *left_behind(const struct mdm_state *st, const Pb__Volume *vol
 void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 {
 	const Pb__CmdRevert *c = cut->revert;
-	Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
+	Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_revert_source(st, c);
 	const char *left = left_behind(st, vol, source);
 
 	/* A deduplication loses nothing, and is meant to free the old layers. */
 	if (!c->purge && !(c->deduplicate && mdm_pool(st, vol->pool)->undelete_purgeable) &&
 	    (!source->owner || !equals_a_snapshot(st, vol)))
 		mdm_volume_retain_contents(st, vol);
-	vol->layer = cut->members[0]->layer;
+	vol->layer = c->former ? source->layer : cut->members[0]->layer;
 	vol->next_layer = 0;
 	vol->modified = vol->type != PB__VOLUME_TYPE__VOLUME_BASE;
 	vol->revert_request = c->request;
@@ -404,6 +421,10 @@ void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 	}
 	if (c->delete_source)
 		mdm_volume_delete(st, source, true);
+	if (c->former) {
+		mdm_remove(st, PB__KIND__KIND_DELETED_VOLUME, c->former);
+		mdm_vtree_settle(st, vol->vtree);
+	}
 }
 
 /* ---------------------------------------------------------------- settings */

@@ -53,7 +53,8 @@ static const struct rule {
 
 	RULE(cmd_snapshot, "defs clone read_only request", CLASS_ID),
 	RULE(snapshot_def, "volume_name name origin labels", OWN_VOLUME),
-	RULE(cmd_revert, "request purge", OWN_VOLUME, {"source", KIND(VOLUME)}),
+	RULE(cmd_revert, "request purge", OWN_VOLUME, {"source", KIND(VOLUME)},
+	     {"former", KIND(DELETED_VOLUME)}),
 	RULE(cmd_snapshot_set, "read_only locked", OWN_VOLUME),
 	RULE(cmd_snapshot_policy, "action name interval_s keep paused read_only secure "
 	     "delete_snapshots schedule has_backup_target has_backup_keep has_backup_max_age_s",

@@ -215,13 +215,15 @@ static void draft_snapshots(const struct mdm_state *st, struct mdm_draft *draft,
 static void draft_revert(const struct mdm_state *st, struct mdm_draft *draft,
 			 const Pb__CmdRevert *c)
 {
-	const Pb__Volume *source = mdm_volume(st, c->source);
+	const Pb__Volume *source = mdm_revert_source(st, c);
 	Pb__Volume *vol = mdm_draft_volume(draft, mdm_volume(st, c->volume));
 	const Pb__Pool *pool = mdm_pool(st, vol->pool);
 
 	if (pool->undelete_s && !pool->undelete_purgeable && !c->purge && !source->owner)
 		draft_derived(draft, vol, false)->read_only =
 			true; /* the deleted former contents */
+	if (c->former)	      /* it goes, so it costs nothing any more */
+		mdm_draft_volume(draft, source)->purgeable = true;
 	vol->size = MAX(vol->size, source->size);
 	vol->modified = true;
 	if (*c->snapshot_name)

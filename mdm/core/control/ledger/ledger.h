@@ -9,6 +9,7 @@
 
 #include "common/map/map.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/state/index.h"
 
 /* ---------------------------------------------------------------- ledger.c */
 
@@ -72,6 +73,7 @@ struct ledger_account {
 	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
 	uint64_t taken, free;
 	uint64_t purgeable;    /* the part of @used that operators see as free */
+	uint64_t revocable;    /* and that of @migrations */
 	uint64_t shards;       /* the part of @taken that is sealed or reserved for conversions */
 	uint64_t final_shards; /* what remains of that when they have ended */
 	bool known;	       /* some device has reported its usage */
@@ -80,7 +82,7 @@ struct ledger_account {
 /* What remains taken once the purgeable volumes have given way. */
 static inline uint64_t ledger_lasting(const struct ledger_account *a)
 {
-	return a->taken - a->purgeable;
+	return a->taken - a->purgeable - a->revocable;
 }
 
 /* A command to evaluate. Each member may be NULL. */
@@ -223,6 +225,8 @@ uint64_t ledger_barrier_claim(struct mdm_service *svc, const Pb__Pool *pool);
  */
 struct ash_error ledger_admit_purging(struct mdm_service *svc, const Pb__Command *cmd,
 				      bool *ret_wait);
+/* Proposes to purge @volumes, unless a purge is in flight. @why ends the event. */
+void ledger_purge(struct mdm_service *svc, const struct mdm_objects *volumes, const char *why);
 
 /* ---------------------------------------------------------------- ledger_cancel.c */
 

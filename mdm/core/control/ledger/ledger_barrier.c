@@ -58,6 +58,11 @@ static uint64_t most_unreported(struct mdm_service *svc, const Pb__Command *cmd,
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
 		if ((vol->thin || cuts) && mdm_volume_counts_in(svc->st, vol, pool->id))
 			sizes = MIN(sizes + vol->size, UNBOUNDED);
+	/* A retained volume keeps what it wrote last, but has no reservation for it. */
+	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->deleted_version > svc_pool(svc, pool->id)->ledger.confirmed_version &&
+		    mdm_volume_counts_in(svc->st, vol, pool->id))
+			sizes = MIN(sizes + vol->size, UNBOUNDED);
 	return sizes;
 }
 

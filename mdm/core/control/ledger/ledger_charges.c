@@ -263,10 +263,10 @@ struct ledger_account ledger_account_if(struct mdm_service *svc, const Pb__Pool 
 	const struct ledger_purge *purge = &svc_pool(svc, pool->id)->ledger.purge;
 	uint64_t heads = mirrors_in(svc, pool).n[ASH_USAGE_THICK] * ASH_BLOCK_BYTES;
 	uint64_t held = ledger_shards(svc, pool) / ash_pool_replicas(pool), thick = add_all(&c);
+	uint64_t unarrived;
 
 	a.used = held_bytes(svc, pool, &a.known);
-	/* The rest of an assumed purge lies in a vtree that is to arrive. */
-	a.limits.capacity += purge->assumed - MIN(purge->assumed, a.used);
+	unarrived = purge->assumed - MIN(purge->assumed, a.used);
 	a.used -= MIN(a.used, purge->assumed);
 	a.purgeable = MIN(a.used, purge->bytes);
 	a.unwritten = thick - MIN(thick, heads) + ledger_pending_cuts(svc, pool) +
@@ -275,6 +275,10 @@ struct ledger_account ledger_account_if(struct mdm_service *svc, const Pb__Pool 
 	a.final_shards = c.shards / ash_pool_replicas(pool) + c.unsealed;
 	a.shards = MAX(held, a.final_shards);
 	a.migrations = c.arriving + a.unwritten - a.thick + a.shards - held;
+	/* The rest of an assumed purge lies in vtrees that are arriving, or are to. */
+	a.limits.capacity += unarrived - MIN(unarrived, a.migrations);
+	a.migrations -= MIN(unarrived, a.migrations);
+	a.revocable = MIN(a.migrations, purge->reserved);
 	a.taken = a.used + a.thick + a.migrations + svc_pool(svc, pool->id)->ledger.assumed;
 	if (share)
 		fill_share(&c, &a);

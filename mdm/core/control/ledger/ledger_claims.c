@@ -47,8 +47,8 @@ static struct ledger_claim of_revert(struct mdm_service *svc, const Pb__CmdRever
 				     const Pb__Pool *pool)
 {
 	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
-	const Pb__Volume *source = mdm_volume(svc->st, c->source);
-	uint64_t growth;
+	const Pb__Volume *source = mdm_revert_source(svc->st, c);
+	uint64_t growth, bytes;
 	bool retains;
 
 	if (!vol || !source)
@@ -60,8 +60,10 @@ static struct ledger_claim of_revert(struct mdm_service *svc, const Pb__CmdRever
 		  !mdm_volume_frozen(svc->st, vol);
 	if (!is_thick_in(svc->st, vol, pool) || (!growth && !retains))
 		return nothing;
-	return (struct ledger_claim){vol->name,
-				     growth + (retains ? node_use_head_bytes(svc, vol, 0) : 0)};
+	bytes = growth + (retains ? node_use_head_bytes(svc, vol, 0) : 0);
+	if (c->former) /* the head that returns is part of the reservation again */
+		bytes -= MIN(bytes, node_use_head_bytes(svc, source, 0));
+	return (struct ledger_claim){vol->name, bytes};
 }
 
 static struct ledger_claim of_undelete(struct mdm_service *svc, const Pb__CmdUndelete *c,

@@ -11,14 +11,13 @@
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/node_use.h"
 #include "mdm/core/control/ledger/purge_plan.h"
+#include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/snapshots/vtree.h"
 
 #define LOOK_MS 250
 #define PURGEABLE_MAX 4096 /* in the cluster: each costs memory and room in the SDSs' maps */
-#define PATIENCE_MS 30000  /* with frees and merges that make no progress */
-#define STREAK_MS 2000	   /* a purge that follows another so closely takes twice as much */
-#define STREAK_MAX 20
+#define ROUNDS_MAX 40
 /* The first writes to stop are those of replication transfers. */
 #define ROOM_PCT (100 - ASH_RECEIVING_PCT)
 #define ROOM_BYTES (3 * ASH_CHUNK_BYTES) /* per device: the barrier's claim, and rounding */
@@ -45,7 +44,6 @@ static void await_frees(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 		p->since_version = since_version;
 	p->freeing = true;
 	p->until_version = svc->st->version;
-	p->progress_ns = svc_now(svc);
 	p->report_serial = 0;
 }
 
@@ -75,13 +73,20 @@ static void purge_first(struct mdm_service *svc, const struct mdm_objects *volum
 	proposer_submit(svc, PROPOSER_PURGE, &cmd, on_purged, (void *)(uintptr_t)pool);
 }
 
-/* Merges may free much less than the plan's figures, which then must not take a round each. */
-static unsigned next_streak(struct mdm_service *svc, struct ledger_purge *p)
+void ledger_purge(struct mdm_service *svc, const struct mdm_objects *volumes, const char *why)
 {
-	bool follows = p->streak && svc_now(svc) < p->progress_ns + STREAK_MS * SVC_MS;
+	if (volumes->count && !proposer_in_flight(svc, PROPOSER_PURGE))
+		purge_first(svc, volumes, volumes->count, 0, why);
+}
 
-	p->streak = follows ? MIN(p->streak + 1, STREAK_MAX) : 1;
-	return p->streak - 1;
+/*
+ * Merges may free much less than the plan's figures, which then must not take a round each. So
+ * each purge that has not been enough halves what is expected of the next.
+ */
+static unsigned next_round(unsigned *rounds)
+{
+	*rounds = MIN(*rounds + 1, ROUNDS_MAX);
+	return *rounds - 1;
 }
 
 /* ---------------------------------------------------------------- waiting for the space */
@@ -109,18 +114,50 @@ static uint64_t count_undropped(struct mdm_service *svc, const Pb__Pool *pool, u
 	return count;
 }
 
-static uint64_t unmerged_bytes(struct mdm_service *svc, const Pb__Pool *pool)
+/* The migration of a purged vtree keeps its reservation until it is dropped. */
+static bool has_emptied_migration(const struct mdm_state *st, const Pb__Pool *pool)
 {
-	uint64_t bytes = 0;
+	MDM_EACH_MIGRATION(st, source, m)
+		if ((source == pool || m->target == pool->id) && !mdm_vtree_volume(st, m->vtree))
+			return true;
+	return false;
+}
 
-	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, newest) {
-		if (!is_awaited(purge_of(svc, pool), newest->merge_since))
-			continue;
-		for (const Pb__Layer *l = newest; l && l->merge_into;
-		     l = mdm_layer(svc->st, l->parent))
-			bytes += node_use_bytes(svc, l->id, pool->id);
+/* The oldest map version with which a working device has found nothing that it can merge. */
+static uint64_t merges_idle_as_of(struct mdm_service *svc, const Pb__Pool *table)
+{
+	uint64_t as_of = UINT64_MAX;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (mdm_table_spans(table, dev->pool) && mdm_device_usable(svc->st, dev))
+			as_of = MIN(as_of, svc_dev(svc, dev->id)->ledger.merges_idle_as_of);
+	return as_of;
+}
+
+/* Whether the run has data left, which its primaries are able to merge. */
+static bool is_merging(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Layer *newest)
+{
+	const struct mdm_rows *rows = mdm_rows(svc->st, MDM_PLACED_BY(newest));
+	uint64_t bytes = 0, since = newest->merge_since;
+	struct seal_counts sealed = {0};
+
+	for (const Pb__Layer *l = newest; l && l->merge_into; l = mdm_layer(svc->st, l->parent)) {
+		bytes += node_use_bytes(svc, l->id, pool->id);
+		seal_counts_add_node(svc, &sealed, l->id);
 	}
-	return bytes;
+	if (rows->newest != MDM_NO_ROW)
+		since = MAX(since, rows->row[rows->newest].gen);
+	return bytes && !sealed.merge_lacks_shards &&
+	       merges_idle_as_of(svc, mdm_pool(svc->st, rows->pool)) < since;
+}
+
+static bool awaits_merge(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, newest)
+		if (is_awaited(purge_of(svc, pool), newest->merge_since) &&
+		    is_merging(svc, pool, newest))
+			return true;
+	return false;
 }
 
 static bool has_reports(struct mdm_service *svc, const Pb__Pool *pool)
@@ -131,23 +168,19 @@ static bool has_reports(struct mdm_service *svc, const Pb__Pool *pool)
 }
 
 /* Return: what the purged layers still take. */
-static uint64_t follow_frees(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
+static uint64_t follow_frees(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ledger_purge *p = purge_of(svc, pool);
-	uint64_t bytes = 0, undropped = count_undropped(svc, pool, &bytes);
-	uint64_t left = undropped + unmerged_bytes(svc, pool);
-	bool has_ended = p->left && !left, is_stuck;
+	uint64_t bytes = 0;
+	bool drops = count_undropped(svc, pool, &bytes) || has_emptied_migration(svc->st, pool);
+	bool had_work = p->has_work;
 
-	if (left != p->left)
-		p->progress_ns = now;
-	p->left = left;
-	is_stuck = now >= p->progress_ns + PATIENCE_MS * SVC_MS;
-	if (has_ended || (!p->report_serial && (!undropped || is_stuck)))
+	p->has_work = drops || awaits_merge(svc, pool);
+	if ((had_work && !p->has_work) || (!p->report_serial && !drops))
 		p->report_serial = ledger_renew_barrier(svc, pool);
-	if (has_reports(svc, pool) && (!left || is_stuck)) {
+	if (has_reports(svc, pool) && !p->has_work) {
 		p->freeing = p->refused = false;
 		p->expected = 0;
-		p->progress_ns = now;
 	}
 	return bytes;
 }
@@ -200,7 +233,7 @@ static void make_room(struct mdm_service *svc, const Pb__Pool *pool, const struc
 	size_t reported = count_reported(ledger, &plan->volumes), count = 1;
 	struct ledger_purge *p = &ledger->purge;
 	struct shortage s;
-	unsigned streak;
+	unsigned round;
 
 	if (reported < plan->volumes.count && ledger->confirmed_serial == ledger->barrier_serial)
 		ledger_renew_barrier(svc, pool);
@@ -208,11 +241,13 @@ static void make_room(struct mdm_service *svc, const Pb__Pool *pool, const struc
 	    proposer_in_flight(svc, PROPOSER_PURGE))
 		return;
 	s = find_shortage(svc, pool);
+	if (!s.stops_writes && !s.bytes)
+		p->write_rounds = 0;
 	/* Waiting writes do not wait for a merge if whole layers can go instead. */
 	if (p->freeing ? !s.stops_writes || !plan->certain : !s.stops_writes && !s.bytes)
 		return;
-	streak = next_streak(svc, p);
-	while (count < reported && plan->most[count] >> streak < s.bytes)
+	round = next_round(&p->write_rounds);
+	while (count < reported && plan->most[count] >> round < s.bytes)
 		count++;
 	svc_trace(svc, ASH_LOG_NOTICE,
 		  "event=give_way pool=%s volumes=%zu lacks_bytes=%llu stops_writes=%d", pool->name,
@@ -243,12 +278,16 @@ static void look_at_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t
 
 	p->volumes = plan.volumes.count;
 	ledger_note_confirmation(svc, pool);
-	p->bytes = plan.certain + (p->freeing ? follow_frees(svc, pool, now) : 0);
+	p->bytes = plan.certain + plan.thick + purge_plan_overlap(svc, pool) +
+		   (p->freeing ? follow_frees(svc, pool) : 0);
+	p->reserved = plan.reserved;
 	p->defers_writes = (p->volumes || p->freeing) && !feeds_full_pool(svc, pool);
 	p->refused &= p->defers_writes;
 	ledger_review_barrier(svc, pool, now);
 	if (p->volumes)
 		make_room(svc, pool, &plan);
+	else
+		p->write_rounds = 0;
 	purge_plan_done(&plan);
 }
 
@@ -280,7 +319,7 @@ static void give_way_tick(struct mdm_service *svc, uint64_t now)
 		if (!g->started && pool->undelete_purgeable && pool->had_volume)
 			await_frees(svc, pool, 0);
 		if (is_due || (purge_of(svc, pool)->freeing && has_reports(svc, pool) &&
-			       !purge_of(svc, pool)->left))
+			       !purge_of(svc, pool)->has_work))
 			look_at_pool(svc, pool, now);
 	}
 	if (!is_due)
@@ -316,7 +355,7 @@ static bool purge_for(struct mdm_service *svc, const Pb__Command *cmd, const Pb_
 	struct ledger_pool *ledger = &svc_pool(svc, pool->id)->ledger;
 	size_t low = 1, high = plan->volumes.count;
 	struct ledger_purge *p = &ledger->purge;
-	unsigned streak;
+	unsigned round;
 
 	/*
 	 * The plan needs reports that follow the last deletion and the last purge. So does a
@@ -329,11 +368,11 @@ static bool purge_for(struct mdm_service *svc, const Pb__Command *cmd, const Pb_
 		return true;
 	if (!high || !fits_with(svc, cmd, pool, plan->most[high] + p->expected))
 		return false;
-	streak = next_streak(svc, p);
+	round = next_round(&p->command_rounds);
 	while (low < high) {
 		size_t middle = (low + high) / 2;
 
-		if (fits_with(svc, cmd, pool, plan->most[middle] >> streak))
+		if (fits_with(svc, cmd, pool, plan->most[middle] >> round))
 			high = middle;
 		else
 			low = middle + 1;
@@ -343,13 +382,20 @@ static bool purge_for(struct mdm_service *svc, const Pb__Command *cmd, const Pb_
 	return true;
 }
 
+/* The deleted volume that @cmd brings back, or 0. */
+static uint64_t recovered_by(const Pb__Command *cmd)
+{
+	if (cmd->c_case == PB__COMMAND__C_REVERT)
+		return cmd->revert->former;
+	return cmd->c_case == PB__COMMAND__C_UNDELETE ? cmd->undelete->volume : 0;
+}
+
 struct ash_error ledger_admit_purging(struct mdm_service *svc, const Pb__Command *cmd,
 				      bool *ret_wait)
 {
 	const Pb__Volume *migrated = ledger_migrated_volume(svc->st, cmd);
-	const struct purge_scope scope = {
-		.spared = cmd->c_case == PB__COMMAND__C_UNDELETE ? cmd->undelete->volume : 0,
-		.arriving = migrated ? migrated->vtree : 0};
+	const struct purge_scope scope = {.spared = recovered_by(cmd),
+					  .arriving = migrated ? migrated->vtree : 0};
 	struct ash_error err = ledger_admit(svc, cmd);
 
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
@@ -362,12 +408,17 @@ struct ash_error ledger_admit_purging(struct mdm_service *svc, const Pb__Command
 		frees = purge_for(svc, cmd, pool, &plan);
 		purge_plan_done(&plan);
 		if (!frees)
-			return err;
+			break;
 		*ret_wait = true;
-		return ash_error_make(ASH_E_STATE,
-				      "storage pool \"%s\" is still freeing the space of deleted "
-				      "volumes and snapshots; try again",
-				      pool->name);
+		return ash_error_because(
+			ASH_CAUSE_PURGING,
+			ash_error_make(ASH_E_STATE,
+				       "storage pool \"%s\" is still freeing the space of deleted "
+				       "volumes and snapshots; try again",
+				       pool->name));
 	}
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!pool->table && !purge_of(svc, pool)->freeing)
+			purge_of(svc, pool)->command_rounds = 0;
 	return err;
 }

@@ -230,7 +230,7 @@ static void fill_capacity(struct mdm_service *svc, const Pb__Pool *pool, const P
 	c->shards = ledger_shards(svc, pool);
 	c->narrowed_shards = ledger_narrowed_shards(svc, pool);
 	c->reserved_thick = a->thick;
-	c->reserved_migration = a->migrations;
+	c->reserved_migration = a->migrations - a->revocable;
 	c->free = c->usable - MIN(c->usable, ledger_lasting(a));
 	c->fits = mdm_pool_seals(pool) ? ledger_data_that_fits(svc, pool, NULL) : c->usable;
 	c->provisioned = volumes.thick + volumes.thin;

@@ -188,6 +188,8 @@ void pg_usage_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	follow_layout(svc);
 	e->overhead = report->overhead_bytes;
 	e->filed_version = report->version;
+	e->mergeable = report->mergeable_bytes;
+	e->merges_idle_as_of = report->merges_idle_as_of;
 	for (size_t i = 0; i < report->n_tables; i++) {
 		const Pb__TableUsage *pb = report->tables[i];
 		struct table_usage *t =

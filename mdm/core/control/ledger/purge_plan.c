@@ -37,8 +37,9 @@ struct mdm_objects purge_plan_volumes(const struct mdm_state *st, const Pb__Pool
 
 struct layer_use {
 	uint32_t kept_readers, kept_children; /* volumes that stay, and layers that those read */
-	size_t turn;	/* of the last purge that lets go of it, from 1; 0: none holds it */
-	uint64_t below; /* the bytes of its descendants */
+	size_t turn;	     /* of the last purge that lets go of it, from 1; 0: none holds it */
+	uint64_t below;	     /* the bytes of its descendants */
+	bool leads_to_thick; /* a thick volume ends in it, or would after the merges */
 };
 
 struct survey {
@@ -49,10 +50,10 @@ struct survey {
 	struct purge_plan *plan;
 };
 
-static uint64_t bytes_of(const struct survey *s, const Pb__Layer *layer)
+/* With @arrives, also what a migration has yet to bring. */
+static uint64_t bytes_of(const struct survey *s, const Pb__Layer *layer, bool arrives)
 {
 	const Pb__Pool *home = mdm_pool(s->svc->st, layer->pool);
-	bool arrives = layer->vtree == s->scope.arriving;
 	uint64_t bytes = node_use_bytes(s->svc, layer->id, arrives ? 0 : s->pool->id);
 	struct seal_counts sealed = {0};
 
@@ -64,6 +65,14 @@ static uint64_t bytes_of(const struct survey *s, const Pb__Layer *layer)
 	return bytes;
 }
 
+static bool is_arriving(const struct survey *s, const Pb__Layer *layer)
+{
+	const Pb__Migration *m = mdm_migration(mdm_pool(s->svc->st, layer->pool), layer->vtree);
+
+	return layer->vtree == s->scope.arriving ||
+	       (m && (m->cancelled ? layer->pool : m->target) == s->pool->id);
+}
+
 /* Return: the vtree has a thick volume, which reserves again what its other layers hold. */
 static bool count_readers(const struct survey *s, uint64_t vtree, const struct ash_htab *by_layer)
 {
@@ -72,8 +81,10 @@ static bool count_readers(const struct survey *s, uint64_t vtree, const struct a
 	MDM_EACH_BY(s->svc->st, MDM_VOLUMES_BY_VTREE, vtree, Pb__Volume, vol) {
 		struct layer_use *use = ash_htab_get(by_layer, vol->layer);
 
-		if (use)
+		if (use) {
 			use->kept_readers++;
+			use->leads_to_thick |= !vol->thin;
+		}
 		thick |= !vol->thin;
 	}
 	MDM_EACH_BY(s->svc->st, MDM_DELETED_BY_VTREE, vtree, Pb__Volume, vol) {
@@ -103,18 +114,25 @@ static void survey_vtree(const struct survey *s, uint64_t vtree)
 		const Pb__Layer *layer = mdm_index_at(st, MDM_LAYERS_BY_VTREE, vtree, at);
 		struct layer_use *use = &uses[at], *parent = ash_htab_get(&by_layer, layer->parent);
 		bool stays = use->kept_readers || use->kept_children;
-		uint64_t bytes = bytes_of(s, layer);
+		uint64_t here = bytes_of(s, layer, false);
+		uint64_t bytes = is_arriving(s, layer) ? MAX(here, bytes_of(s, layer, true)) : here;
 
 		if (use->turn && (!stays || thick))
 			s->plan->most[use->turn] += bytes;
 		else if (use->turn && !use->kept_readers && use->kept_children == 1)
 			s->plan->most[use->turn] += MIN(bytes, use->below);
-		if (use->turn && !stays)
-			s->plan->certain += bytes;
+		if (use->turn && !stays) {
+			s->plan->certain += here;
+			s->plan->reserved += bytes - here;
+		}
+		use->leads_to_thick &= use->kept_readers + use->kept_children == 1;
+		if (use->turn && use->leads_to_thick)
+			s->plan->thick += here;
 		if (!parent)
 			continue;
 		parent->below += use->below + bytes;
 		parent->kept_children += stays;
+		parent->leads_to_thick |= use->leads_to_thick;
 		if (!stays)
 			parent->turn = MAX(parent->turn, use->turn);
 	}
@@ -141,6 +159,22 @@ struct purge_plan purge_plan_make(struct mdm_service *svc, const Pb__Pool *pool,
 	ash_htab_done(&vtrees);
 	ash_htab_done(&s.turns);
 	return plan;
+}
+
+/* A device's count is as old as its last scan, so the use by layer limits the sum. */
+uint64_t purge_plan_overlap(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t counted = 0, most = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && mdm_device_usable(svc->st, dev))
+			counted += svc_dev(svc, dev->id)->ledger.mergeable;
+	if (!counted)
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		if (layer->merges_on_purge)
+			most += node_use_bytes(svc, layer->id, pool->id);
+	return MIN(counted, most);
 }
 
 void purge_plan_done(struct purge_plan *plan)

@@ -11,11 +11,13 @@
  * @volumes: Pb__Volume, in the order of their deletion. Valid until the state changes.
  * @most: [n] is the most that purging the first n frees. Merges may free less.
  * @certain: what purging all of them frees without a merge.
+ * @thick: what merges would then move into the reservations of thick volumes.
+ * @reserved: what migrations have reserved for the layers of @certain.
  */
 struct purge_plan {
 	struct mdm_objects volumes;
 	uint64_t *most;
-	uint64_t certain;
+	uint64_t certain, thick, reserved;
 };
 
 /* Members may be 0. */
@@ -29,6 +31,8 @@ struct mdm_objects purge_plan_volumes(const struct mdm_state *st, const Pb__Pool
 				      struct purge_scope scope);
 struct purge_plan purge_plan_make(struct mdm_service *svc, const Pb__Pool *pool,
 				  struct purge_scope scope);
+/* The least that the merges of thin vtrees would free, as the devices have counted it. */
+uint64_t purge_plan_overlap(struct mdm_service *svc, const Pb__Pool *pool);
 void purge_plan_done(struct purge_plan *plan);
 
 #endif

@@ -27,6 +27,12 @@ static inline uint64_t mdm_volume_layer(const Pb__Volume *vol)
 	return vol->layer ? vol->layer : vol->node;
 }
 
+/* The volume whose contents @c takes, which may be a deleted one; NULL if there is none. */
+static inline Pb__Volume *mdm_revert_source(const struct mdm_state *st, const Pb__CmdRevert *c)
+{
+	return c->former ? mdm_deleted_volume(st, c->former) : mdm_volume(st, c->source);
+}
+
 /* Snapshots and clones count towards the overprovisioning limit once they can diverge. */
 static inline bool mdm_volume_provisioned(const Pb__Volume *vol)
 {

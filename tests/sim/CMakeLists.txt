@@ -86,6 +86,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_batch(sim_write_minimum 1 1 8 --write-minimum)
   sim_batch(sim_write_minimum_upgrade 1 1 4 --write-minimum --upgrade)
   sim_test(sim_write_minimum_long slow 3600 --runs 200 --jobs 2 --write-minimum)
+  sim_batch(sim_retention 1 1 4 --retention --capacity)
+  sim_test(sim_retention_long slow 3600 --runs 200 --jobs 2 --retention --capacity)
   sim_batch(sim_nearest 1 1 7 --nearest)
   sim_test(sim_nearest_long slow 3600 --runs 300 --jobs 2 --nearest)
   sim_batch(sim_sideline 1 1 4 --sideline)
@@ -160,6 +162,12 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
       writes_wait_for_a_second_replica
       waiting_writes_end_the_grace_period
       writes_wait_for_a_late_replica
+      retained_thick_volume_is_unreported
+      deleted_volume_migrates_to_a_filling_pool
+      deleted_snapshot_counts_as_free
+      deleted_thick_snapshot_counts_as_free
+      writes_wait_for_a_paused_merge
+      writes_fail_behind_a_blocked_merge
       clones_boot_in_the_real_cluster
       power_fails_at_every_step_of_an_open
       last_replica_fails_before_its_takeover)

@@ -105,7 +105,7 @@ static void usage(FILE *to)
 		"                  [--capacity | --capacity-only] [--sealing] [--drills] [--nearest]\n"
 		"                  [--sideline] [--encryption] [--bad-links] [--cancel-steps]\n"
 		"                  [--greedy] [--upgrade] [--classes] [--targets] [--agents]\n"
-		"                  [--write-minimum]\n"
+		"                  [--write-minimum] [--retention]\n"
 		"                  [--long] [--regression NAME]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
@@ -128,6 +128,7 @@ static void usage(FILE *to)
 		"  --encryption     the encryption policy keeps changing, and ends as required\n"
 		"  --bad-links      two networks, whose links are slow or lossy in turn\n"
 		"  --write-minimum  three replicas, of which two must acknowledge a write\n"
+		"  --retention      every seed keeps deleted data while it has room, and undeletes some\n"
 		"  --greedy         one volume saturates the disks, with faults and then without\n"
 		"  --upgrade        the cluster has the features of an earlier release, and is upgraded\n"
 		"  --classes        volumes have changing service classes\n"
@@ -218,6 +219,9 @@ static unsigned print_totals(const struct totals *t, const struct sim_run_opts *
 	}
 	if (run->agents) {
 		SIM_AGENT_COUNTERS(PRINT)
+	}
+	if (run->retention) {
+		SIM_RETENTION_COUNTERS(PRINT)
 	}
 	if (run->encryption) {
 		PRINT(encrypted_messages)
@@ -463,39 +467,23 @@ static bool leave_out(const char *name)
 }
 
 static const struct option longs[] = {
-	{"seed", required_argument, NULL, 's'},
-	{"runs", required_argument, NULL, 'r'},
-	{"ops", required_argument, NULL, 'o'},
-	{"jobs", required_argument, NULL, 'j'},
-	{"scenario", required_argument, NULL, 'c'},
-	{"leave-out", required_argument, NULL, 'l'},
-	{"canary", required_argument, NULL, 'k'},
-	{"trace", no_argument, NULL, 't'},
-	{"twice", no_argument, NULL, '2'},
-	{"all-hit", no_argument, NULL, 'a'},
-	{"keep-going", no_argument, NULL, 'g'},
-	{"reactors", no_argument, NULL, 'R'},
-	{"capacity", no_argument, NULL, 'P'},
-	{"capacity-only", no_argument, NULL, 'O'},
-	{"caches", no_argument, NULL, 'C'},
-	{"layout", required_argument, NULL, 'Y'},
-	{"sealing", no_argument, NULL, 'S'},
-	{"drills", no_argument, NULL, 'D'},
-	{"nearest", no_argument, NULL, 'N'},
-	{"sideline", no_argument, NULL, 'I'},
-	{"encryption", no_argument, NULL, 'E'},
-	{"bad-links", no_argument, NULL, 'B'},
-	{"write-minimum", no_argument, NULL, '7'},
-	{"greedy", no_argument, NULL, 'Q'},
-	{"cancel-steps", no_argument, NULL, 'X'},
-	{"long", no_argument, NULL, 'L'},
-	{"regression", required_argument, NULL, 'G'},
-	{"upgrade", no_argument, NULL, 'U'},
-	{"classes", no_argument, NULL, 'K'},
-	{"targets", no_argument, NULL, 'T'},
-	{"agents", no_argument, NULL, 'A'},
-	{"help", no_argument, NULL, 'h'},
-	{0},
+	{"seed", required_argument, NULL, 's'},	    {"runs", required_argument, NULL, 'r'},
+	{"ops", required_argument, NULL, 'o'},	    {"jobs", required_argument, NULL, 'j'},
+	{"scenario", required_argument, NULL, 'c'}, {"leave-out", required_argument, NULL, 'l'},
+	{"canary", required_argument, NULL, 'k'},   {"trace", no_argument, NULL, 't'},
+	{"twice", no_argument, NULL, '2'},	    {"all-hit", no_argument, NULL, 'a'},
+	{"keep-going", no_argument, NULL, 'g'},	    {"reactors", no_argument, NULL, 'R'},
+	{"capacity", no_argument, NULL, 'P'},	    {"capacity-only", no_argument, NULL, 'O'},
+	{"caches", no_argument, NULL, 'C'},	    {"layout", required_argument, NULL, 'Y'},
+	{"sealing", no_argument, NULL, 'S'},	    {"drills", no_argument, NULL, 'D'},
+	{"nearest", no_argument, NULL, 'N'},	    {"sideline", no_argument, NULL, 'I'},
+	{"encryption", no_argument, NULL, 'E'},	    {"bad-links", no_argument, NULL, 'B'},
+	{"write-minimum", no_argument, NULL, '7'},  {"retention", no_argument, NULL, '8'},
+	{"greedy", no_argument, NULL, 'Q'},	    {"cancel-steps", no_argument, NULL, 'X'},
+	{"long", no_argument, NULL, 'L'},	    {"regression", required_argument, NULL, 'G'},
+	{"upgrade", no_argument, NULL, 'U'},	    {"classes", no_argument, NULL, 'K'},
+	{"targets", no_argument, NULL, 'T'},	    {"agents", no_argument, NULL, 'A'},
+	{"help", no_argument, NULL, 'h'},	    {0},
 };
 
 static void set_layout(struct sim_run_opts *run, const char *name)
@@ -539,7 +527,7 @@ static bool enable_feature(struct sim_run_opts *run, int option)
 		{'E', &run->encryption},    {'B', &run->bad_links},  {'X', &run->cancel_steps},
 		{'7', &run->write_minimum}, {'L', &run->long_seeds}, {'Q', &run->greedy},
 		{'U', &run->upgrade},	    {'K', &run->classes},    {'T', &run->targets},
-		{'A', &run->agents}};
+		{'A', &run->agents},	    {'8', &run->retention}};
 
 	for (size_t i = 0; i < sizeof(features) / sizeof(features[0]); i++) {
 		if (features[i].option != option)

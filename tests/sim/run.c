@@ -12,6 +12,7 @@
 #include "tests/sim/admin/nearest.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/admin/regroup.h"
+#include "tests/sim/admin/retention.h"
 #include "tests/sim/admin/sealing.h"
 #include "tests/sim/admin/security.h"
 #include "tests/sim/admin/sideline.h"
@@ -63,6 +64,7 @@ struct run {
 	uint64_t ops, kinds, calm_ns;
 	unsigned stopped;
 	bool closes; /* with the closing scenarios */
+	bool retains;
 };
 
 static struct run *the_run; /* for sim_run_until(): one at a time in a process */
@@ -656,6 +658,8 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	if (!sim_run_until(r->c, opened_all, 30 * SIM_S) && !w->failed)
 		sim_fail(w, "liveness", "volumes are not open after 30 s");
 	r->change = change_new(r->c, r->load);
+	if (r->retains)
+		retention_start(r->c);
 	set_up_daemons(r, opts);
 	if (!w->failed && opts->nearest)
 		nearest_start(&r->nearest, r->c);
@@ -669,7 +673,7 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	if (!w->failed && opts->kinds & 1ull << FAULT_POLICY && sim_chance(w, 700))
 		policy_change(r->c);
 	if (!w->failed && opts->kinds & 1ull << FAULT_SNAPSHOTS &&
-	    (few_kinds(opts->kinds) || sim_chance(w, 600)))
+	    (few_kinds(opts->kinds) || r->retains || sim_chance(w, 600)))
 		r->snapshots = snapshots_new(r->c, r->load, r->change,
 					     opts->kinds & 1ull << FAULT_MDM_LOSS);
 	if (!w->failed && has_caches(opts))
@@ -751,6 +755,10 @@ static void work(struct run *r)
 	without_lost(r);
 	targets_finish(r->targets);
 	even_out(r);
+	if (r->retains) {
+		retention_end(r->c);
+		even_out(r);
+	}
 	no_strays(r);
 	sealing_settle(r->sealing);
 	/* The SDSs learn with their next heartbeat that a migration's reservation has ended. */
@@ -854,6 +862,7 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	r->ops = opts->ops * length_of(opts);
 	r->kinds = opts->kinds;
 	r->closes = has_closing_scenarios(opts);
+	r->retains = has_retention(opts);
 	begin(r, opts);
 	inject_regression(r, opts);
 	work(r);
@@ -921,7 +930,8 @@ static bool run_capacity(const struct sim_run_opts *opts, struct sim_outcome *ou
 		capacity_run_site_loss(w);
 	else
 		capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout,
-			     opts->caches || opts->seed % 5 == 1, opts->sealing);
+			     opts->caches || opts->seed % 5 == 1, opts->sealing,
+			     has_retention(opts));
 	add_outcome(w, outcome);
 	if (w->failed)
 		return false;

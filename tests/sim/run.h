@@ -25,7 +25,7 @@ enum sim_capacity {
 struct sim_run_opts {
 	uint64_t seed, ops;
 	bool trace, reactors, caches, sealing, drills, nearest, sideline, encryption, bad_links;
-	bool cancel_steps, greedy, write_minimum, upgrade, classes, targets, agents;
+	bool cancel_steps, greedy, write_minimum, upgrade, classes, targets, agents, retention;
 	bool long_seeds;
 	const struct regression *regression; /* NULL: random faults */
 	bool any_layout;		     /* @layout was not given */

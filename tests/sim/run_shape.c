@@ -55,6 +55,13 @@ bool has_caches(const struct sim_run_opts *opts)
 	return opts->layout == LAYOUT_MIXED && opts->seed / 2 % 2;
 }
 
+/* By the seed, so that the others keep their histories, some of which tests rely on. */
+bool has_retention(const struct sim_run_opts *opts)
+{
+	return !opts->upgrade && !opts->regression &&
+	       (opts->retention || (opts->seed > 100 && opts->seed % 11 == 9));
+}
+
 enum sim_layout layout_of(const struct sim_run_opts *opts)
 {
 	static const enum sim_layout by_seed[] = {LAYOUT_THREE, LAYOUT_THREE, LAYOUT_PAIRS,

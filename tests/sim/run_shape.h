@@ -8,6 +8,7 @@
 bool few_kinds(uint64_t kinds);
 bool has_closing_scenarios(const struct sim_run_opts *opts);
 bool has_caches(const struct sim_run_opts *opts);
+bool has_retention(const struct sim_run_opts *opts);
 enum sim_layout layout_of(const struct sim_run_opts *opts);
 /* Sets the count, gap, kinds and swarm, and clears the rest. */
 void draw_schedule(struct sim_world *w, const struct sim_shape *shape,

@@ -2,11 +2,13 @@
 /*
  * Takes a volume from its clients and gives them a snapshot's contents instead: by a revert, or by
  * deleting the volume and mapping a clone. The history then continues from the snapshot's image.
+ * With a retention, the revert or the deletion may be undone instead, and the history goes on.
  */
 #include <string.h>
 
 #include "common/base/err.h"
 #include "mdm/core/state/state.h"
+#include "tests/sim/admin/retention.h"
 #include "tests/sim/admin/snapshots_int.h"
 
 static const struct ash_map_volume *volume_of(const struct snapshots *x)
@@ -58,6 +60,13 @@ static void answered(void *arg, int code, uint64_t id)
 		end(x);
 		return;
 	}
+	if (r->step == REVERT && !code && retention_is_on(x->c) && sim_chance(x->c->w, 600))
+		r->former = retention_former(x->c, volume_of(x)->id, r->version);
+	if (r->former) {
+		r->step = UNDO;
+		again(x, 0, 0);
+		return;
+	}
 	if (r->step == REVERT && !code) {
 		image_restore(r->from->image);
 		x->c->w->n.reverts++;
@@ -96,6 +105,48 @@ static void ask_revert(struct snapshots *x)
 	cmd.c_case = PB__COMMAND__C_REVERT;
 	cmd.revert = &body;
 	sim_admin_ask(x->c, &cmd, answered, x);
+}
+
+static void undo_answered(void *arg, int code, uint64_t id)
+{
+	struct snapshots *x = arg;
+	bool is_final = code == ASH_E_NOT_FOUND || code == ASH_E_CAPACITY;
+
+	sim_trace(x->c->w, "event=undo_revert code=%d", code);
+	x->c->w->n.reverts_undone += !code;
+	x->c->w->n.gave_way += is_final;
+	if (is_final)
+		image_restore(x->restore.from->image);
+	if (!code || is_final)
+		x->restore.step = ATTACH;
+	again(x, code, 0);
+}
+
+static void ask_undo(struct snapshots *x)
+{
+	Pb__CmdRevert body = PB__CMD_REVERT__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	body.volume = volume_of(x)->id;
+	body.former = x->restore.former;
+	body.request = x->restore.request + 2;
+	cmd.c_case = PB__COMMAND__C_REVERT;
+	cmd.revert = &body;
+	sim_admin_ask(x->c, &cmd, undo_answered, x);
+}
+
+static void name_clone(struct snapshots *x)
+{
+	snprintf(x->restore.clone, sizeof(x->restore.clone), "clone%u",
+		 (unsigned)x->c->w->n.clones + 1);
+}
+
+static void slip_ended(struct snapshots *x, bool returned)
+{
+	x->restore.step = returned ? ATTACH : CLONE;
+	if (!returned)
+		name_clone(x);
+	again(x, 0, 0);
 }
 
 /* Return: a command is in flight. */
@@ -146,6 +197,8 @@ static void detach(struct snapshots *x)
 		return;
 	for (unsigned i = 0; i < x->c->shape.sdcs; i++)
 		closed &= load_revoked(x->load, i, r->from->slot);
+	if (closed && vol && slip_volume(x, vol->id, slip_ended))
+		return;
 	if (closed && r->clone[0])
 		adopt_clone(x);
 	if (closed)
@@ -185,14 +238,10 @@ static void on_next(struct sim_event *event)
 		replace_start(x, volume_of(x)->id);
 	else if (x->restore.step == REVERT)
 		ask_revert(x);
+	else if (x->restore.step == UNDO)
+		ask_undo(x);
 	else
 		attach(x);
-}
-
-static void name_clone(struct snapshots *x)
-{
-	snprintf(x->restore.clone, sizeof(x->restore.clone), "clone%u",
-		 (unsigned)x->c->w->n.clones + 1);
 }
 
 void restore_resume(struct snapshots *x, const struct ash_map_volume *vol, bool restored)
@@ -223,6 +272,7 @@ void restore_start(struct snapshots *x, struct snapshot *from)
 	*r = (struct restore){
 		.step = sim_chance(w, 500) ? CLONE : DETACH, .next.fn = on_next, .from = from};
 	r->request = sim_rand(w) | 1;
+	r->version = ash_map_version(x->c->map);
 	r->replaces = r->request & 2;
 	if (r->step == CLONE)
 		name_clone(x);

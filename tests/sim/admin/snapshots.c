@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "sds/core/repair/repair.h"
+#include "tests/sim/admin/retention.h"
 #include "tests/sim/admin/snapshots_int.h"
 
 #define KEPT_BYTES (80ULL << 20) /* so that snapshots alone never fill a pool */
@@ -17,7 +18,7 @@ struct snapshot *snapshots_pick(struct snapshots *x)
 	unsigned seen = 0;
 
 	for (struct snapshot *s = x->snapshot; s < x->snapshot + SNAPSHOTS_MAX; s++)
-		if (s->image && !sim_below(x->c->w, ++seen))
+		if (s->image && s != x->slip.snapshot && !sim_below(x->c->w, ++seen))
 			pick = s;
 	return pick;
 }
@@ -48,7 +49,7 @@ void snapshots_ask_map(struct snapshots *x, Pb__CmdMap *map,
 
 /* ------------------------------------------------------------ deletion */
 
-static void forget(struct snapshot *s)
+void snapshots_forget(struct snapshot *s)
 {
 	image_free(s->image);
 	memset(s, 0, sizeof(*s));
@@ -84,7 +85,7 @@ void snapshots_leave_fork(struct snapshots *x, struct snapshot *base)
 {
 	if (base->users)
 		return;
-	forget(base);
+	snapshots_forget(base);
 	x->keep_until_ns = x->c->w->now + FORK_NS;
 }
 
@@ -96,7 +97,7 @@ static void forget_some(struct snapshots *x)
 		struct snapshot *s = snapshots_pick(x);
 
 		if (s && !s->users)
-			forget(s);
+			snapshots_forget(s);
 	} while (sim_chance(x->c->w, 500));
 }
 
@@ -142,7 +143,7 @@ static void created(void *arg, int code, uint64_t id)
 		if (!code)
 			sim_fail(x->c->w, "snapshot", "%s was acknowledged but does not exist",
 				 s->name);
-		forget(s);
+		snapshots_forget(s);
 	}
 	x->c->w->n.snapshots_failed += code != 0;
 	hist_end(x->c->history, x->pin, 0, NULL, false);
@@ -285,7 +286,9 @@ static void act(struct snapshots *x)
 	struct snapshot *s = snapshots_pick(x);
 	uint64_t draw = sim_below(x->c->w, 100);
 
-	if (s && draw < 8 && !x->lossy_log) {
+	if (s && draw >= 20 && slip_snapshot(x, s))
+		return;
+	if (s && draw < (retention_is_on(x->c) ? 20 : 8) && !x->lossy_log) {
 		restore_start(x, s);
 	} else if (s && draw < 25) {
 		s->verify = true;
@@ -355,9 +358,9 @@ bool snapshots_idle(const struct snapshots *x)
 	while ((layer = ash_map_next_layer(x->c->map, layer ? layer->id : 0)))
 		if (layer->merge_into)
 			return false;
-	return !x->asking && x->restore.step == RESTORE_IDLE && !x->reader.sdc.p &&
-	       !sim_scheduled(&x->reader.next) && !ash_map_next_cut(x->c->map, 0) &&
-	       !find_unwanted(x);
+	return !x->asking && !x->slip.volume && x->restore.step == RESTORE_IDLE &&
+	       !x->reader.sdc.p && !sim_scheduled(&x->reader.next) &&
+	       !ash_map_next_cut(x->c->map, 0) && !find_unwanted(x);
 }
 
 void snapshots_verify_all(struct snapshots *x)
@@ -370,7 +373,7 @@ void snapshots_verify_all(struct snapshots *x)
 void snapshots_delete_all(struct snapshots *x)
 {
 	for (struct snapshot *s = x->snapshot; s < x->snapshot + SNAPSHOTS_MAX; s++)
-		forget(s);
+		snapshots_forget(s);
 }
 
 void snapshots_free(struct snapshots *x)

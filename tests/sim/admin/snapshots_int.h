@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Shared by snapshots.c (create, delete), and snapshot_{reader,replace,restore}.c. */
+/* Shared by snapshots.c (create, delete), and snapshot_{reader,replace,restore,slip}.c. */
 #ifndef ASHLAR_TESTS_SIM_SNAPSHOTS_INT_H
 #define ASHLAR_TESTS_SIM_SNAPSHOTS_INT_H
 
@@ -35,12 +35,23 @@ struct reader {
 
 /* Reverts a volume, or replaces it by a clone. */
 struct restore {
-	enum { RESTORE_IDLE, CLONE, DETACH, REVERT, ATTACH } step;
+	enum { RESTORE_IDLE, CLONE, DETACH, REVERT, UNDO, ATTACH } step;
 	struct sim_event next;
 	struct snapshot *from;
 	uint64_t request;
-	char clone[16]; /* empty: a revert */
-	bool replaces;	/* tries replacements in place of the revert */
+	uint64_t version; /* of the map when it began */
+	uint64_t former;  /* what the revert has retained */
+	char clone[16];	  /* empty: a revert */
+	bool replaces;	  /* tries replacements in place of the revert */
+};
+
+/* Deletes a snapshot or a volume by mistake, and undeletes it. */
+struct slip {
+	struct sim_event next;
+	uint64_t volume; /* 0: idle */
+	bool deleted;
+	void (*done)(struct snapshots *x, bool returned);
+	struct snapshot *snapshot; /* NULL: a volume */
 };
 
 enum replace_step {
@@ -79,11 +90,13 @@ struct snapshots {
 	struct reader reader;
 	struct restore restore;
 	struct replace replace;
+	struct slip slip;
 	unsigned transfer_names;
 };
 
 /* A published one, or NULL. */
 struct snapshot *snapshots_pick(struct snapshots *x);
+void snapshots_forget(struct snapshot *s);
 /* Deletes @base, which a volume was restored from, and keeps the later snapshots for a while. */
 void snapshots_leave_fork(struct snapshots *x, struct snapshot *base);
 void snapshots_ask_remove(struct snapshots *x, uint64_t volume,
@@ -94,6 +107,11 @@ void snapshots_ask_map(struct snapshots *x, Pb__CmdMap *map,
 void reader_init(struct snapshots *x);
 void reader_kick(struct snapshots *x);
 void reader_done(struct snapshots *x);
+
+/* These return false unless the pools have a retention, and no other slip is under way. */
+bool slip_snapshot(struct snapshots *x, struct snapshot *s);
+bool slip_volume(struct snapshots *x, uint64_t volume,
+		 void (*done)(struct snapshots *x, bool returned));
 
 /* Does nothing if the source is gone or being changed. */
 void restore_start(struct snapshots *x, struct snapshot *from);

@@ -5,6 +5,7 @@
 
 #include "common/base/coverage.h"
 #include "tests/sim/admin/caches.h"
+#include "tests/sim/admin/retention.h"
 #include "tests/sim/capacity/capacity_int.h"
 #include "tests/sim/checks/protection.h"
 
@@ -210,6 +211,54 @@ static void migrate(struct capacity *k, unsigned slot)
 		return;
 	}
 	orders_steer(k, find(k, 'v', slot), PB__MIGRATE_ACTION__MIGRATE_START);
+}
+
+/* ---------------------------------------------------------------- retention */
+
+static void undelete_one(struct capacity *k)
+{
+	const struct mdm_table *deleted = &capacity_state(k)->table[PB__KIND__KIND_DELETED_VOLUME];
+	const Pb__Volume *vol = deleted->obj[sim_below(k->w, deleted->count)];
+	COMMAND(undelete, CMD_UNDELETE, CmdUndelete, UNDELETE);
+
+	undelete.volume = vol->id;
+	k->w->n.undeletes += !vol->contents_of && capacity_order(k, &cmd);
+}
+
+/* The next step on the slot maps the volume again. */
+static void revert_and_undo(struct capacity *k, unsigned slot)
+{
+	uint64_t version = capacity_state(k)->version;
+	COMMAND(revert, CMD_REVERT, CmdRevert, REVERT);
+
+	revert.volume = find(k, 'v', slot)->id;
+	revert.source = find(k, 's', slot)->id;
+	remove_object(k, PB__KIND__KIND_MAPPING,
+		      mdm_find_mapping(capacity_state(k), revert.volume, k->c->sdc[0].id)->id,
+		      true);
+	if (!capacity_order(k, &cmd) || sim_chance(k->w, 500) || !capacity_state(k))
+		return;
+	revert.source = 0;
+	revert.former = retention_former(k->c, revert.volume, version);
+	k->w->n.reverts_undone += revert.former && capacity_order(k, &cmd);
+}
+
+static void slip(struct capacity *k)
+{
+	unsigned slot = (unsigned)sim_below(k->w, CAPACITY_VOLUMES);
+	uint64_t draw = sim_below(k->w, 10);
+
+	if (!draw && capacity_state(k)->table[PB__KIND__KIND_DELETED_VOLUME].count)
+		undelete_one(k);
+	else if (!find(k, 'v', slot) || !is_mapped(k, find(k, 'v', slot)))
+		return;
+	else if (draw < 3)
+		destroy(k, slot);
+	else if (draw < 6)
+		toggle_snapshot(k, slot);
+	else if (find(k, 's', slot))
+		revert_and_undo(k, slot);
+	charges_check(k);
 }
 
 /* ---------------------------------------------------------------- pools */
@@ -471,14 +520,15 @@ static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout
 	} while (!layout_shape(w, s, layout));
 }
 
-void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool sealing)
+void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool sealing,
+		  bool retains)
 {
 	struct capacity k = {.w = w};
 	struct caches *caches = NULL;
 	struct protection *protection;
 	struct sim_shape shape;
 
-	if (w->seed % 10 == 9 && layout != LAYOUT_SITES && !media) {
+	if (w->seed % 10 == 9 && layout != LAYOUT_SITES && !media && !retains) {
 		full_pool_run(w, layout == LAYOUT_PAIRS ? 2 : 3, sealing);
 		return;
 	}
@@ -498,6 +548,8 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 		if (sim_chance(w, 800))
 			set_spare(&k, k.c->pool[i], capacity_advised_spare(&k, k.c->pool[i]));
 	}
+	if (retains)
+		retention_start(k.c);
 	if (sealing && !w->failed)
 		begin_sealed(&k);
 	if (automates_spares(&k) && !w->failed)
@@ -507,6 +559,8 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 			media_damage(&k);
 		reports_delay_some(&k);
 		step(&k);
+		if (retains && !w->failed)
+			slip(&k);
 	}
 	reports_release(&k);
 	for (unsigned slot = 0; slot < CAPACITY_VOLUMES && !w->failed; slot++)

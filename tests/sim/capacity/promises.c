@@ -561,7 +561,7 @@ static void check_account(struct capacity *k, unsigned pool)
 		sim_fail(k->w, PROMISE_THICK,
 			 "%s reserves %llu MiB, but its devices have %llu free", s->name,
 			 mib(c->reserved_thick), mib(held.free));
-	else if (c->used + ASH_BLOCK_BYTES < held.used)
+	else if (c->used + c->purgeable + ASH_BLOCK_BYTES < held.used)
 		sim_fail(k->w, PROMISE_FREE, "%s holds %llu MiB, but the ledger counts %llu",
 			 s->name, mib(held.used), mib(c->used));
 	else if (k->lost && c->usable < usable_before_loss(k, pool))
@@ -622,6 +622,20 @@ bool capacity_is_full(struct capacity *k, uint64_t pool)
 	return c->free <= c->usable / 100 * UNEVEN_PCT;
 }
 
+/* A migration's goal may refuse the write, which no purge in this pool would change. */
+static bool could_give_way(struct capacity *k, const char *name)
+{
+	const Pb__Volume *written =
+		mdm_find_name(capacity_state(k), PB__KIND__KIND_VOLUME, name, 0, NULL);
+
+	MDM_EACH_MIGRATION(capacity_state(k), source, m)
+		return false;
+	MDM_EACH(capacity_state(k), PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->purgeable && vol->pool == written->pool)
+			return true;
+	return false;
+}
+
 /* Replicas on the move take space twice, so a refusal counts only if it outlasts them. */
 static void check_refusal(struct capacity *k, const char *name, uint64_t pool, uint64_t chunk)
 {
@@ -633,6 +647,10 @@ static void check_refusal(struct capacity *k, const char *name, uint64_t pool, u
 	if (reports_are_late(k))
 		return;
 	capacity_pass(k, REPORTS_NS);
+	if (could_give_way(k, name) && writer_write(k, name, chunk, 1).refused &&
+	    could_give_way(k, name))
+		sim_fail(k->w, PROMISE_FREE, "%s gets ENOSPC before deleted data has given way",
+			 name);
 	if (capacity_is_full(k, pool))
 		return;
 	promise_completion(k);

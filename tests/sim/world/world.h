@@ -212,12 +212,16 @@ struct sim_slot {
 #define SIM_AGENT_COUNTERS(X)                                                                      \
 	X(sds_restarts) X(mdm_restarts) X(restarts_disturbed) X(restarts_completed)
 
+/* Only in seeds with a purgeable retention. */
+#define SIM_RETENTION_COUNTERS(X) X(undeletes) X(reverts_undone) X(gave_way)
+
 #define SIM_ALL_COUNTERS(X)                                                                        \
 	SIM_COUNTERS(X)                                                                            \
 	SIM_SEAL_COUNTERS(X)                                                                       \
 	SIM_DRILL_COUNTERS(X)                                                                      \
 	SIM_SIDELINE_COUNTERS(X)                                                                   \
-	SIM_UPGRADE_COUNTERS(X) SIM_CLASS_COUNTERS(X) SIM_TARGET_COUNTERS(X) SIM_AGENT_COUNTERS(X)
+	SIM_UPGRADE_COUNTERS(X)                                                                    \
+	SIM_CLASS_COUNTERS(X) SIM_TARGET_COUNTERS(X) SIM_AGENT_COUNTERS(X) SIM_RETENTION_COUNTERS(X)
 
 #define SIM_STEP_KINDS 24
 #define SIM_STEP_EVENTS 6

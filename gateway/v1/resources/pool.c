@@ -81,7 +81,7 @@ static const struct v1_action actions[] = {
 	{"scrub", "Scrub all its data now", .request = "scrub.pool=$id scrub.start=1",
 	 .finish = v1_name_scrub},
 	{"activate",
-	 "End the wait of its delayed PGs for missing replicas; no flushed write is lost",
+	 "End the wait of its delayed PGs for missing replicas. No flushed write is lost, unless the disk of the remaining replica is damaged too",
 	 .request = "activate.pool=$id", .feature = ASH_GATE_OUTAGES},
 	{"estimate",
 	 "Predict its raw space under other sealing settings. Nothing is changed. Until the "

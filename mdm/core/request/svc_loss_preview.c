@@ -143,7 +143,7 @@ static void describe(const struct mdm_state *st, Pb__LossPart *part)
 	switch (part->outcome) {
 	case OUTCOME(CURRENT):
 		snprintf(what, sizeof(what),
-			 "activates the current replica on %s; no flushed write is lost", device);
+			 "activates the current replica on %s; no flushed write is lost unless it is damaged", device);
 		break;
 	case OUTCOME(STALE):
 		snprintf(what, sizeof(what),

@@ -15,11 +15,12 @@ static struct snmp_row scalars(struct snmp_values *values, enum mib_group group)
 
 /*
  * An index has 32 bits, and each recovery of the MDM starts the low bits of ids anew. The number of
- * recoveries therefore fills the index from its top bit down, away from the ids that count up.
+ * recoveries therefore fills the index from bit 30 down, away from the ids that count up. A walk
+ * through snmpd skips the rows after the first index with bit 31.
  */
 static uint32_t index_of(uint64_t id)
 {
-	uint32_t index = (uint32_t)id, bit = 1U << 31;
+	uint32_t index = (uint32_t)id, bit = 1U << 30;
 
 	for (uint64_t epoch = id >> ASH_EPOCH_SHIFT; epoch; epoch >>= 1, bit >>= 1)
 		index ^= epoch & 1 ? bit : 0;

@@ -142,8 +142,10 @@ static void describe(const struct mdm_state *st, Pb__LossPart *part)
 			 mdm_device_usable(st, dev) ? "" : " (not up)");
 	switch (part->outcome) {
 	case OUTCOME(CURRENT):
-		snprintf(what, sizeof(what),
-			 "activates the current replica on %s; no flushed write is lost unless it is damaged", device);
+		snprintf(
+			what, sizeof(what),
+			"activates the current replica on %s; no flushed write is lost unless it is damaged",
+			device);
 		break;
 	case OUTCOME(STALE):
 		snprintf(what, sizeof(what),

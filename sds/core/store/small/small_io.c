@@ -90,7 +90,8 @@ static void transfer_ended(struct sds_store *s, struct sds_store_op *op)
 
 	if (s->failed)
 		x->status = -ENODEV;
-	if (op->kind == SDS_STORE_READ && x->ext == SDS_NONE) { /* of several chunks */
+	/* A relocation's write, or a read of several chunks, which pins none. */
+	if (op->kind == SDS_STORE_READ ? x->ext == SDS_NONE : x->flags & SDS_X_MOVE) {
 		sds_op_done(s, op, x->status);
 	} else if ((x->flags & SDS_X_SWATHS) && x->status && !s->failed) {
 		x->flags &= ~SDS_X_SWATHS; /* exact reads tell which block is at fault, if any */
@@ -100,8 +101,6 @@ static void transfer_ended(struct sds_store *s, struct sds_store_op *op)
 		if (!s->failed)
 			check_blocks(s, op);
 		sds_read_end(s, op);
-	} else if (x->flags & SDS_X_MOVE) {
-		sds_op_done(s, op, x->status);
 	} else {
 		sds_change_written(s, op, x->status);
 	}

@@ -164,6 +164,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
       writes_wait_for_a_late_replica
       retained_thick_volume_is_unreported
       deleted_volume_migrates_to_a_filling_pool
+      full_source_refuses_a_migrating_volume
+      full_target_refuses_a_migrating_volume
       deleted_snapshot_counts_as_free
       deleted_thick_snapshot_counts_as_free
       writes_wait_for_a_paused_merge

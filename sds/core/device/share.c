@@ -166,22 +166,24 @@ uint64_t share_room(void *arg, enum sds_space_class class)
 }
 
 /* The devices of its source cannot count what a migrating vtree adds to its goal. */
-static bool has_full_goal(const struct sds_dev *dev, uint64_t vtree)
+static const Pb__PoolShare *full_goal(const struct sds_dev *dev, uint64_t vtree)
 {
 	const Pb__HeartbeatReply *all = dev->s->shares;
 
 	for (size_t i = 0; all && i < all->n_shares; i++)
 		if (all->shares[i]->full && all->shares[i] != dev->space.share &&
 		    ASH_PB_FIND(all->shares[i], inbound, vtree, vtree))
-			return true;
-	return false;
+			return all->shares[i];
+	return NULL;
 }
 
 uint16_t share_admits_write(struct sds_dev *dev, uint64_t vtree)
 {
-	ASH_COVER_IF("other_pool_limits_growth", has_full_goal(dev, vtree));
-	if (has_full_goal(dev, vtree))
-		return ASH_ST_NOSPACE;
+	const Pb__PoolShare *goal = full_goal(dev, vtree);
+
+	ASH_COVER_IF("other_pool_limits_growth", goal != NULL);
+	if (goal) /* its purge may make room; one in this pool would not */
+		return goal->claim ? ASH_ST_RETRY : ASH_ST_NOSPACE;
 	/* The command may yet be refused. Without a leader it cannot be admitted. */
 	if (dev->space.claim && dev->s->mdm_since_ns &&
 	    share_room(dev, SDS_SPACE_THIN) <= dev->space.claim)

@@ -533,8 +533,11 @@ bool replica_lacks_data(const struct sds_op *op);
 bool replica_waited_enough(const struct sds_op *op, uint64_t now);
 
 /* starve.c */
-/* A replica has no room for the change. Return: the status for its client, RETRY or NOSPACE. */
-uint16_t starve_refuse(struct sds_op *op);
+/*
+ * The change finds no room. @has_barrier: the pool that lacks it has one, with a claim.
+ * Return: the status for its client, RETRY or NOSPACE.
+ */
+uint16_t starve_refuse(struct sds_op *op, bool has_barrier);
 /* Every replica has found room for it. */
 void starve_admit(struct sds_op *op);
 

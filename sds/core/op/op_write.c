@@ -252,13 +252,31 @@ static void undo(struct sds_op *op)
 	}
 }
 
-static void refuse(struct sds_op *op)
+/* During a migration, the replica that has no room may belong to another pool. Return: it, or 0. */
+static uint64_t other_refusing_pool(const struct sds_op *op)
 {
-	uint16_t status = starve_refuse(op);
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		const struct sds_slot *slot = &op->change.slot[i];
+		const struct ash_map_device *dev = ash_map_device(op->s->map, slot->device);
+
+		if (slot->state == SLOT_REFUSED && slot->required &&
+		    slot->refused == ASH_ST_NOSPACE && dev && dev->pool != op->dev->label.pool)
+			return dev->pool;
+	}
+	return 0;
+}
+
+/* @other: as above. Only that pool's barrier or purge can end the wait of such a write. */
+static void refuse(struct sds_op *op, uint64_t other)
+{
+	const Pb__PoolShare *share = other ? share_of(op->s, other) : NULL;
+	uint16_t status = starve_refuse(op, other ? share && share->claim : op->dev->space.claim);
 	/* No other report tells the MDM that the storage below the device is full. */
 	bool needs_purge = op->dev->space.claim && op->change.local_status == -ENOSPC;
+	bool purges_in_vain = other && op->dev->space.claim;
 
-	op->dev->refused += op->ses && (status == ASH_ST_NOSPACE || needs_purge);
+	op->dev->refused +=
+		op->ses && ((status == ASH_ST_NOSPACE && !purges_in_vain) || needs_purge);
 	op_finish(op, status);
 }
 
@@ -456,7 +474,7 @@ void op_check(struct sds_op *op)
 	if (op->local_busy || waits_for_slots(op, false))
 		return;
 	if (op->change.failed == ASH_ST_NOSPACE)
-		refuse(op);
+		refuse(op, other_refusing_pool(op));
 	else
 		op_finish(op, op->change.failed);
 }
@@ -568,9 +586,9 @@ static uint16_t admit_extent(struct sds_op *op)
 	if (!vol || is_unsealing(op))
 		return ASH_ST_OK;
 	if (is_receiving(vol) && !space_admits(op->dev, SDS_SPACE_RECEIVING))
-		return starve_refuse(op);
+		return starve_refuse(op, op->dev->space.claim);
 	status = vol->thin ? share_admits_write(op->dev, vol->vtree) : ASH_ST_OK;
-	return status == ASH_ST_NOSPACE ? starve_refuse(op) : status;
+	return status == ASH_ST_NOSPACE ? starve_refuse(op, false) : status;
 }
 
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
@@ -605,7 +623,7 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		return;
 	}
 	if (r < 0) {
-		refuse(op);
+		refuse(op, 0);
 		return;
 	}
 	op->change.reserved = op->change.allocates = r == 0;

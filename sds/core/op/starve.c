@@ -28,7 +28,7 @@ static bool note_refusal(struct sds_starvation *clock, uint64_t now, uint64_t pa
 	return now - clock->since_ns >= patience_ms * MS;
 }
 
-uint16_t starve_refuse(struct sds_op *op)
+uint16_t starve_refuse(struct sds_op *op, bool has_barrier)
 {
 	const struct sds_seal_events *events = op->s->seal_events;
 	uint64_t now = op->s->port->turn_ns, patience_ms = PATIENCE_MS;
@@ -37,7 +37,7 @@ uint16_t starve_refuse(struct sds_op *op)
 	if (!op->ses)
 		return ASH_ST_NOSPACE;
 	/* A barrier withholds space for a command that may never commit. */
-	if (op->dev->space.claim)
+	if (has_barrier)
 		return ASH_ST_RETRY;
 	/* The device may have given up during an earlier shortage, which writes have outlived. */
 	if (!events->starved(op->pg, sds_twin_layer(op_layer(op))))

@@ -95,6 +95,65 @@ static void take_reservation(struct capacity *k)
 	step_add_thick(k, k->c->pool[1], step_share(k, 85));
 }
 
+/* A PG's primary has arrived in the target, while a secondary is still in the source. */
+static bool straddles_pools(struct sim_cluster *c)
+{
+	const struct mdm_state *st = sim_mdm_state(c->mdm);
+
+	MDM_EACH_MIGRATION(st, source, m) {
+		const struct mdm_rows *rows = m->table ? mdm_rows(st, m->table) : NULL;
+
+		for (uint32_t pg = 0; rows && pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
+
+			if (!row->primary ||
+			    mdm_device(st, row->replica[row->primary - 1].device)->pool !=
+				    m->target)
+				continue;
+			for (unsigned i = 0; i < row->replicas; i++)
+				if (mdm_device(st, row->replica[i].device)->pool == source->id)
+					return true;
+		}
+	}
+	return false;
+}
+
+/* One pool's standing barrier must not hold the writes that the other one refuses. */
+static void fill_during_migration(struct capacity *k, unsigned full)
+{
+	struct written result;
+
+	retention_start(k->c);
+	step_add_thick(k, k->c->pool[!full], 1);
+	remove_object(k, PB__KIND__KIND_VOLUME, step_volume(k, THICK)->id);
+	step_add_thin(k);
+	orders_steer(k, step_volume(k, THIN), PB__MIGRATE_ACTION__MIGRATE_START);
+	step_await(k, straddles_pools, "the move of a primary");
+	orders_steer(k, step_volume(k, THIN), PB__MIGRATE_ACTION__MIGRATE_PAUSE);
+	step_add_thick(k, k->c->pool[full], use_at_rest(k, full)->free / ASH_CHUNK_BYTES);
+	capacity_pass(k, REPORTS_NS);
+	for (uint64_t chunk = 0; chunk < 64 && !k->w->failed; chunk++) {
+		result = writer_write(k, THIN, chunk, 1);
+		if (result.timed_out)
+			sim_fail(k->w, "liveness", "a write waits for a purge in another pool");
+		ASH_COVER_IF("full_pool_refuses_migrating_volume",
+			     result.refused && straddles_pools(k->c));
+	}
+	capacity_pass(k, REPORTS_NS);
+	if (!count_deleted(k))
+		sim_fail(k->w, PROMISE_FREE, "a pool with room has purged a deleted volume");
+}
+
+static void fill_source(struct capacity *k)
+{
+	fill_during_migration(k, 0);
+}
+
+static void fill_target(struct capacity *k)
+{
+	fill_during_migration(k, 1);
+}
+
 /* ---------------------------------------------------------------- snapshots */
 
 static void count_overwritten_data(struct capacity *k)
@@ -211,6 +270,14 @@ const struct regression regressions_of_retention[] = {
 	 .marks = {"deleted_volume_migrates"},
 	 .shape = {.sdss = 3, .pools = 2},
 	 .provoke = take_reservation},
+	{.name = "full_source_refuses_a_migrating_volume",
+	 .marks = {"full_pool_refuses_migrating_volume"},
+	 .shape = {.sdss = 3, .pools = 2},
+	 .provoke = fill_source},
+	{.name = "full_target_refuses_a_migrating_volume",
+	 .marks = {"full_pool_refuses_migrating_volume"},
+	 .shape = {.sdss = 3, .pools = 2},
+	 .provoke = fill_target},
 	{.name = "deleted_snapshot_counts_as_free",
 	 .marks = {"deleted_snapshot_is_retained"},
 	 .shape = {.sdss = 3},

@@ -269,7 +269,7 @@ static void a_barrier_holds_until_the_promise_replaces_it(void **state)
 	assert_int_equal(share_admits_write(&x->dev, 0), ASH_ST_RETRY);
 	x->s.mdm_since_ns = 0;
 	assert_int_equal(share_admits_write(&x->dev, 0), ASH_ST_OK);
-	assert_int_equal(starve_refuse(&write), ASH_ST_RETRY);
+	assert_int_equal(starve_refuse(&write, x->dev.space.claim), ASH_ST_RETRY);
 
 	share.barrier = share.claim = 0;
 	share.barrier_version = ash_map_version(x->s.map) + 2;

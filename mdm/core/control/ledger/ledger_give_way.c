@@ -257,20 +257,6 @@ static void make_room(struct mdm_service *svc, const Pb__Pool *pool, const struc
 	purge_first(svc, &plan->volumes, count, pool->id, "the pool is nearly full");
 }
 
-/* No purge here would end the wait of a write that a migration's full goal refuses. */
-static bool feeds_full_pool(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	MDM_EACH_MIGRATION(svc->st, source, m) {
-		uint64_t goal = m->cancelled ? source->id : m->target;
-		const struct ledger_pool *p = &svc_pool(svc, goal)->ledger;
-
-		if (goal != pool->id && (source == pool || m->target == pool->id) && p->share &&
-		    p->share->full && !p->purge.volumes && !p->purge.freeing)
-			return true;
-	}
-	return false;
-}
-
 static void look_at_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
 {
 	struct purge_plan plan = purge_plan_make(svc, pool, (struct purge_scope){0});
@@ -281,7 +267,7 @@ static void look_at_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t
 	p->bytes = plan.certain + plan.thick + purge_plan_overlap(svc, pool) +
 		   (p->freeing ? follow_frees(svc, pool) : 0);
 	p->reserved = plan.reserved;
-	p->defers_writes = (p->volumes || p->freeing) && !feeds_full_pool(svc, pool);
+	p->defers_writes = p->volumes || p->freeing;
 	p->refused &= p->defers_writes;
 	ledger_review_barrier(svc, pool, now);
 	if (p->volumes)

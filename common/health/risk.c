@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: MIT
 /* What an alert means for the data. Its severity only says what it means for I/O. */
+#include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/health/health_int.h"
 #include "common/map/replication/replication.h"
+#include "common/map/sealing/sealing.h"
 
 #define AILING "DISK_FAILING|DISK_BAD_SECTORS|DEVICE_ERRORS"
 #define DAMAGE "BLOCKS_LOST|SHARDS_LOST|COPIES_DIFFER|COPIES_DIFFERED"
@@ -64,34 +67,96 @@ static size_t pgs_at_stake(const struct health *h, const struct health_group *g)
 	return pgs;
 }
 
-static void describe_last_replicas(size_t pgs, Pb__Alert *alert)
+static bool may_hold_shards_of(const Pb__Pool *pool, const Pb__Device *device)
+{
+	for (size_t i = 0; pool->sealing && i < pool->sealing->n_holders; i++)
+		if (pool->sealing->holders[i] == device->pool)
+			return true;
+	return false;
+}
+
+/* A server holds at most one shard of a chunk. */
+static size_t servers_with_shards(const struct health *h, const struct health_group *g,
+				  const Pb__Pool *pool)
+{
+	ash_auto_free uint64_t *servers = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < h->status->n_devices; i++) {
+		const Pb__DeviceStats *stats = h->status->devices[i];
+		const Pb__Device *device = stats->shards && names_device(g, stats->device)
+						   ? ASH_PB_FIND(h->map, devices, id, stats->device)
+						   : NULL;
+
+		if (device && device->state == PB__DEVICE_STATE__DEVICE_UP &&
+		    may_hold_shards_of(pool, device))
+			health_add_id(&servers, &count, device->sds);
+	}
+	return count;
+}
+
+/*
+ * The sealed chunks that could not spare the shards of these disks. The reports do not say which
+ * chunks have one there, so this is an upper bound. The rule for several disks is depends_on()'s.
+ */
+static uint64_t chunks_at_stake(const struct health *h, const struct health_group *g)
+{
+	uint64_t chunks = 0;
+
+	for (size_t i = 0; h->map && has(g, AILING) && i < h->status->n_pools; i++) {
+		const Pb__PoolStatus *status = h->status->pools[i];
+		const Pb__SealStatus *s = status->sealing;
+		const Pb__Pool *pool = s ? ASH_PB_FIND(h->map, pools, id, status->pool) : NULL;
+		size_t servers = pool ? servers_with_shards(h, g, pool) : 0;
+
+		if (!servers)
+			continue;
+		if (servers == 1 || !has(g, "DISK_FAILING"))
+			chunks += s->at_risk_chunks;
+		else if (servers > ash_pool_sealing(pool).parity_shards)
+			chunks += s->sealed_chunks;
+		else
+			chunks += MAX(s->degraded_chunks, s->at_risk_chunks);
+	}
+	return chunks;
+}
+
+static void describe_last_replicas(size_t pgs, uint64_t chunks, Pb__Alert *alert)
 {
 	char text[HEALTH_TEXT_BYTES];
 
-	snprintf(text, sizeof(text), "%s, and %zu PG%s no other current replica", alert->title, pgs,
-		 pgs == 1 ? " has" : "s have");
+	if (pgs)
+		snprintf(text, sizeof(text), "%s, and %zu PG%s no other current replica",
+			 alert->title, pgs, pgs == 1 ? " has" : "s have");
+	else
+		snprintf(text, sizeof(text),
+			 "%s, and up to %" PRIu64 " sealed chunk%s cannot spare the shards there",
+			 alert->title, chunks, chunks == 1 ? "" : "s");
 	free(alert->title);
 	alert->title = ash_xstrdup(text);
 	if (alert->next_step != protobuf_c_empty_string)
 		free(alert->next_step);
-	alert->next_step = ash_xstrdup(
-		"Do not pull the disk or stop its server. Bring back what is down, or "
-		"let the rebuild copy those PGs: shorten the pool's rebuild grace period "
-		"if it waits for that. Then replace the device.");
+	snprintf(text, sizeof(text),
+		 "Do not pull the disk or stop its server. Bring back what is down, or let the "
+		 "rebuild %s: shorten the pool's rebuild grace period if it waits for that. Then "
+		 "replace the device.",
+		 pgs ? "copy those PGs" : "restore the missing shards");
+	alert->next_step = ash_xstrdup(text);
 }
 
 void health_assess_risk(const struct health *h, const struct health_group *g, bool critical,
 			Pb__Alert *alert)
 {
 	size_t pgs = pgs_at_stake(h, g);
+	uint64_t chunks = chunks_at_stake(h, g);
 	bool damage = has(g, DAMAGE);
 
 	for (size_t i = 0; i < g->count; i++)
 		damage |= g->reason[i]->detail->advisory != 0;
-	if (pgs)
-		describe_last_replicas(pgs, alert);
+	if (pgs || chunks)
+		describe_last_replicas(pgs, chunks, alert);
 	alert->risk = ash_xstrdup(critical	       ? "outage"
-				  : pgs		       ? "last-replica"
+				  : pgs || chunks      ? "last-replica"
 				  : damage	       ? "damage"
 				  : has(g, REDUNDANCY) ? "redundancy"
 				  : has(g, LATENT)     ? "latent"

@@ -394,6 +394,69 @@ static void an_ailing_disk_with_last_replicas_is_the_greatest_risk(void **state)
 	}
 }
 
+/* Pool 31 seals with 2+2 into the cold pool 32. d1 and d2 are on one server. */
+#define HOLDER(n, sds, pool, state)                                                                \
+	"{'id': 2" #n ", 'name': 'd" #n "', 'sds': " #sds ", 'pool': " #pool                       \
+	", 'state': 'DEVICE_" #state "'}"
+
+static void an_ailing_disk_with_needed_shards_ranks_like_one_with_last_replicas(void **state)
+{
+	/* clang-format off */
+	static const char map[] =
+		"{'sdss': [{'id': 11, 'name': 'a'}, {'id': 12, 'name': 'b'}, {'id': 13, 'name': 'c'}],"
+		" 'devices': [" HOLDER(1, 11, 32, UP) "," HOLDER(2, 11, 32, UP) "," HOLDER(3, 12, 32, UP) ","
+		HOLDER(4, 13, 32, UP) "," HOLDER(5, 13, 32, UP) "," HOLDER(6, 13, 33, UP) ","
+		HOLDER(7, 13, 32, DOWN) "],"
+		" 'pools': [{'id': 31, 'name': 'hot', 'sealing': {'erasure_code': '2+2', 'cold_pool': 32,"
+		"  'holders': [32]}}, {'id': 32, 'name': 'cold'}, {'id': 33, 'name': 'other'}]}";
+	/* clang-format on */
+	static const struct {
+		const char *code, *devices;
+		unsigned degraded, at_risk;
+		const char *at_stake;
+	} cases[] = {
+		{"DISK_FAILING", "1", 7, 3, "up to 3 sealed chunks"},
+		{"DISK_BAD_SECTORS", "1", 7, 1, "up to 1 sealed chunk cannot"},
+		{"DISK_WORN", "1", 7, 3, NULL},
+		{"DISK_FAILING", "1", 7, 0, NULL},
+		{"DISK_FAILING", "5", 7, 3, NULL}, /* holds no shard */
+		{"DISK_FAILING", "6", 7, 3, NULL}, /* holds those of another pool */
+		{"DISK_FAILING", "7", 7, 3, NULL}, /* its shards are missing already */
+		{"DISK_FAILING", "12", 7, 0, NULL},
+		{"DISK_FAILING", "13", 7, 0, "up to 7 sealed chunks"},
+		{"DISK_BAD_SECTORS", "13", 7, 0, NULL},
+		{"DISK_FAILING", "13", 0, 0, NULL},
+		{"DISK_FAILING", "134", 0, 0, "up to 50 sealed chunks"},
+	};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		const char *at_stake = cases[i].at_stake;
+		const Pb__Alert *alert;
+		char status[600];
+		struct world w;
+
+		snprintf(
+			status, sizeof(status),
+			"{'pools': [{'pool': 31, 'name': 'hot', 'sealing': {'sealed_chunks': 50,"
+			"  'degraded_chunks': %u, 'at_risk_chunks': %u}}],"
+			" 'devices': [{'device': 21, 'shards': 9}, {'device': 22, 'shards': 9},"
+			"  {'device': 23, 'shards': 9}, {'device': 24, 'shards': 9}, {'device': 25},"
+			"  {'device': 26, 'shards': 9}, {'device': 27, 'shards': 9}]}",
+			cases[i].degraded, cases[i].at_risk);
+		w = make(map, status);
+		for (size_t k = 0; cases[i].devices[k]; k++) {
+			add(&w, cases[i].code, "disk:host/A", PB__HEALTH__HEALTH_OK, "");
+			w.status->reason_details[k]->device =
+				20 + (unsigned)(cases[i].devices[k] - '0');
+		}
+		alert = derive(&w, NULL, 1)[0];
+		assert_string_equal(alert->risk, at_stake ? "last-replica" : "latent");
+		assert_int_equal(!!strstr(alert->title, at_stake ?: "sealed"), !!at_stake);
+		assert_int_equal(!!strstr(alert->next_step, "Do not pull"), !!at_stake);
+		done(&w);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -402,6 +465,8 @@ int main(void)
 		cmocka_unit_test(a_lost_cache_is_the_cause_and_its_disks_are_not_to_be_replaced),
 		cmocka_unit_test(the_next_step_agrees_with_the_reason),
 		cmocka_unit_test(an_ailing_disk_with_last_replicas_is_the_greatest_risk),
+		cmocka_unit_test(
+			an_ailing_disk_with_needed_shards_ranks_like_one_with_last_replicas),
 		cmocka_unit_test(pools_of_one_name_are_told_apart_or_not_linked),
 		cmocka_unit_test(a_blocked_volume_blocks_its_target_and_its_group),
 		cmocka_unit_test(exactly_the_volumes_with_a_chunk_in_an_unavailable_pg_are_blocked),

@@ -14,7 +14,7 @@ import types
 
 import pytest
 
-from lib.csi.driver import MIB, SHAPE, Controller, Pod, Refused, capability, refused, retried, volume_id
+from lib.csi.driver import MIB, RETRIED, SHAPE, Controller, Pod, Refused, capability, refused, retried, volume_id
 from lib.csi.host import NEEDS_ROOT, read, write
 from lib.csi.relay import Relay
 from lib.wait import wait_until
@@ -189,6 +189,48 @@ def test_the_mdms_pause_during_each_call(relayed):
         finally:
             csi.cluster.control("resume", "gateway")
     assert len({call.result().volume_id for call in calls}) == 40 and count() == (41, 0)
+
+
+@NEEDS_ROOT
+@pytest.mark.full
+def test_the_plugins_and_the_gateway_restart_during_an_mdm_outage(make_cluster, make_host):
+    cluster = make_cluster(*SHAPE)
+    csi = Controller(cluster)
+    host, ext4 = make_host(csi, "a"), capability("ext4")
+    running = Pod(csi, host, csi.create(64 * MIB, ext4), ext4).start()
+    waiting = Pod(csi, host, csi.create(), capability())
+    write(host.path(f"{running.target}/before"), DATA)
+    mounts = host.mounts()
+
+    cluster.control("kill", "mdm")
+    cluster.control("kill", "gateway")
+    cluster.control("start", "gateway")
+    for plugin in (csi, host.plugin):
+        plugin.kill()
+        plugin.start()
+        assert plugin.Probe().ready.value and plugin.get("/healthz") == "ok\n"
+    assert host.plugin.NodeGetInfo().node_id == host.id
+    running.stage()  # kubelet repeats both after the plugin's restart
+    running.publish()
+    assert host.mounts() == mounts and running.stats().usage[0].used >= len(DATA)
+    write(host.path(f"{running.target}/during"), DATA[::-1])
+    for call in (lambda: csi.create(name="late", timeout=3), lambda: csi.attach(waiting.volume, host.id, timeout=3)):
+        with pytest.raises(Refused) as failure:
+            call()
+        assert failure.value.code in RETRIED
+
+    cluster.control("start", "mdm")
+    retried(csi.create, name="late")
+    retried(waiting.attach)
+    write(host.path(waiting.start().target), DATA)
+    assert read(host.path(waiting.target), len(DATA)) == DATA
+    assert csi.api.get_system()["volume_count"] == 3
+    running.stop()
+    running.start()
+    for name, data in ("before", DATA), ("during", DATA[::-1]):
+        assert read(host.path(f"{running.target}/{name}"), len(DATA)) == data
+    running.stop()
+    waiting.stop()
 
 
 def children(plugin):

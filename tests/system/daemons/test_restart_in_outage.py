@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Daemons and front ends that restart while no MDM leads resume by themselves once one does.
 
-tests/system/manual/test_runbooks.py does the same to the agents, and tests/vm to the kernel client's.
+tests/system/manual/test_runbooks.py does the same to the agents, tests/vm to the kernel client's, and
+tests/system/csi/test_csi_faults.py to the CSI driver.
 """
 import os
 import pathlib

@@ -134,6 +134,8 @@ static const struct ash_attr fields[] = {
 	 .flags = ASH_ATTR_NULLABLE, .refers = "volume", .stored = "parent", .cli = "parent"},
 	{"contents_of_id", ASH_ATTR_ID, "The volume that had this data before a revert or replacement",
 	 .flags = ASH_ATTR_NULLABLE, .refers = "volume", .stored = "contents_of", .only = ASH_API},
+	{"original_parent_id", ASH_ATTR_ID, "Its source, if that was deleted or replaced since; it may no longer exist",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "original_parent", .only = ASH_API},
 	{"vtree_id", ASH_ATTR_ID, "The same for all volumes that can share data", .stored = "vtree",
 	 .cli = "vtree"},
 	{"consistency_group_id", ASH_ATTR_ID, "The same for snapshots that were taken together",

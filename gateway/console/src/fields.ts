@@ -28,6 +28,8 @@ export interface Field<T> {
   items?: Option<string>[];
   /** Takes the files that were chosen, and returns the text that stands for them. */
   choose?: (files: File[]) => string;
+  /** Only one file can be chosen. */
+  single?: boolean;
   shown?: (texts: Texts) => boolean;
   /** Gets the text trimmed, except a password's. Throws an error for the operator. */
   parse: (text: string) => Parsed<T> | Promise<Parsed<T>>;

@@ -35,6 +35,8 @@ export interface Prompt<F extends Fields = Fields> {
   danger?: boolean;
   /** The operationId that it submits. The dialog says what that destroys, and how to undo it. */
   operation?: string;
+  /** It submits the operation for each of several objects. */
+  bulk?: boolean;
   /** Replaces the general way to undo the operation. */
   undo?: string;
   text?: ComponentChildren;
@@ -160,7 +162,7 @@ function Control(props: InputProps & { id: string }) {
       <input
         {...common}
         type="file"
-        multiple
+        multiple={!field.single}
         onChange={(event) => onText(field.choose?.([...(event.currentTarget.files ?? [])]) ?? "")}
       />
     );
@@ -280,7 +282,12 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
   return (
     <form ref={form} onSubmit={onSubmit}>
       {prompt.danger && cluster && <p class="muted">Cluster {cluster.name}</p>}
-      {prompt.operation && <p>{consequences(prompt.operation, prompt.undo)}</p>}
+      {prompt.operation && (
+        <p>
+          {prompt.bulk && "For each of them: "}
+          {consequences(prompt.operation, prompt.undo)}
+        </p>
+      )}
       {typeof prompt.text === "string" ? (
         <p>
           <Message text={prompt.text} />

@@ -100,12 +100,19 @@ static void batch_end(struct mdm_state *st, struct batch *batch)
 	mdm_vtrees_settle(st, &batch->vtrees);
 }
 
+void mdm_volume_pass_up(const struct mdm_state *st, Pb__Volume *child, const Pb__Volume *vol)
+{
+	if (!child->original_parent && !vol->owner && mdm_gate_enabled(st, ASH_GATE_OPERATORS))
+		child->original_parent = vol->id;
+	child->parent = vol->parent;
+}
+
 static void reparent_children(struct mdm_state *st, const Pb__Volume *vol, Pb__Volume *retained)
 {
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, child) {
 		if (child->parent != vol->id)
 			continue;
-		child->parent = vol->parent;
+		mdm_volume_pass_up(st, child, vol);
 		mdm_touch(st, PB__KIND__KIND_VOLUME, child);
 		if (retained)
 			remember_child(retained, child->id);
@@ -260,7 +267,7 @@ static void restore_ancestry(struct mdm_state *st, Pb__Volume *vol)
 	while ((ancestor = mdm_deleted_volume(st, vol->parent))) {
 		remember_child(ancestor, vol->id);
 		mdm_touch(st, PB__KIND__KIND_DELETED_VOLUME, ancestor);
-		vol->parent = ancestor->parent;
+		mdm_volume_pass_up(st, vol, ancestor);
 	}
 	if (!mdm_volume(st, vol->parent))
 		vol->parent = 0;

@@ -35,7 +35,7 @@ RESOURCES = {
     "volumes": ("volume list", "name", "consistency_group_id=group secure_until_unix_s=secure_until type= thick= "
                 "read_only= locked= modified= blank= policy_round= snapshot_policy_id= created_by_policy_id= "
                 "publication_protocol= publication_target= replication_group_id= replication_role= incomplete= "
-                "last_backup_unix_s=last_backup_time lineage_id= contents_of_id="),
+                "last_backup_unix_s=last_backup_time lineage_id= contents_of_id= original_parent_id="),
     "deleted-volumes": ("volume list-deleted", "name", "retained_until_unix_s=retained_until type="),
     "snapshot-policies": ("snapshot-policy list", "name", "volume_ids=volumes snapshot_count=snapshots keep= schedule= "
                           "last_unix_s=last next_unix_s=next last_failure_unix_s=last_failure backup_keep="),

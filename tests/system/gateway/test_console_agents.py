@@ -15,7 +15,7 @@ from lib.gateway import Api
 from lib.machines import THREE_SERVERS, new_disk, wait_known, wait_state
 from lib.native_api import Native
 from lib.replication import write
-from lib.sealing import MakeCluster
+from lib.sealing import MakeCluster, noise, seal, unpace
 from lib.snapshots import attached, contents
 from lib.wait import wait_until
 
@@ -213,6 +213,31 @@ def test_a_disk_with_last_replicas_is_replaced_as_its_alert_advises(site: Site) 
     assert contents(c, "v") == b"data" * (2 << 20)
 
 
+def test_a_failing_disk_with_needed_shards_leads_the_alerts(site: Site) -> None:
+    """With three replicas, no PG depends on the disk."""
+    c, agents = site
+    c.ashlar("pool", "set", "pool1", "--replicas", "3", "--rebuild-grace", "1h")
+    unpace(c)
+    c.wait_in_sync()
+    c.ashlar("pool", "set", "pool1", "--erasure-code", "2+1", "--force")
+    write(c, "v", (0, noise(8)))
+    seal(c, "v")
+    agents[0].inventory["disks"][0]["smart"] = FAILING
+    c.ashlar("disk", "list")
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.shows("A disk predicts its failure", 20)
+        assert "Data is at risk" not in page.text()
+        agents[2].stop.set()
+        c.control("kill", "host3")
+        page.shows("Data is at risk", 30)
+        page.shows("up to 8 sealed chunks cannot spare the shards there", 30)
+        assert "sealed chunks" in page.find("//*[@aria-label='Alerts']/div/div/h3").text
+        assert {alert["key"]: alert["risk"] for alert in c.status()["alerts"]}["DISK_FAILING"] == "last-replica"
+        assert page.inspect("needed-shards", VIEWS) == []
+
+
 def test_free_disks_are_added_together(site: Site) -> None:
     c, _ = site
     with chromium() as driver:
@@ -221,7 +246,10 @@ def test_free_disks_are_added_together(site: Site) -> None:
         page.go("Devices")
         page.select("the disks on this page", "sdb of host3")
         page.shows("2 selected")
-        page.do("Add selected")
+        page.press("Add selected")
+        page.shows("For each of them: Formats the disk.")
+        assert page.inspect("add-selected", VIEWS) == []
+        page.confirm()
     wanted = {f"{c.dir}/host1b", f"{c.dir}/host2b"}
     wait_until("the devices", 20, lambda: wanted <= {row["path"] for row in c.ashlar("device", "list")["devices"]})
     assert len(c.ashlar("device", "list")["devices"]) == 5

@@ -62,6 +62,46 @@ def test_replaced_data_goes_back_to_its_volume_and_not_to_that_ones_parent(make_
     assert [contents(c, name)[:4] for name in ("vm", "template")] == [b"good", bytes(4)]
 
 
+def test_a_snapshot_of_a_deleted_or_replaced_clone_is_no_undo_for_the_template(make_cluster, page):
+    c = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    c.ashlar("pool", "set", "pool1", "--undelete-purgeable", "on")
+    for name in ("template", "other"):
+        c.ashlar("volume", "create", name, "--size", "4MiB")
+    c.ashlar("snapshot", "create", "gold", "--volume", "template")
+    for name in ("kept", "purged", "late"):
+        c.ashlar("volume", "clone", "template", name)
+        write(c, name, (0, b"mine" * MIB))
+        c.ashlar("snapshot", "create", f"{name}-nightly", "--volume", name)
+    c.ashlar("volume", "delete", "kept")
+    c.ashlar("volume", "delete", "purged", "--purge")
+    c.ashlar("snapshot", "delete", "late-nightly")
+    c.ashlar("volume", "delete", "late")
+    c.ashlar("volume", "undelete", "late-nightly")
+    c.ashlar("volume", "clone", "template", "replaced")
+    c.ashlar("snapshot", "create", "replaced-nightly", "--volume", "replaced")
+    c.ashlar("snapshot", "delete", "replaced-nightly")
+    c.ashlar("volume", "copy", "other", "replaced", "--replace")
+    c.ashlar("volume", "undelete", "replaced-nightly")
+    orphans = [f"{name}-nightly" for name in ("kept", "purged", "late", "replaced")]
+    assert {c.ashlar("snapshot", "show", name)["parent"] for name in orphans} == {"template"}
+
+    page.sign_in(Api(c))
+    page.go("Volumes", "template")
+    page.shows("Its source was deleted")
+    assert [each.get_attribute("aria-label") for each in page.all("//main//button[starts-with(., 'Revert')]")] == [
+        "Revert to this: gold"]
+    assert page.inspect("orphaned-snapshots", VIEWS) == []
+    for name in orphans:
+        page.go("Snapshots", name)
+        page.shows("No snapshots or clones")
+        assert not page.all("//main//button[starts-with(., 'Revert')]"), name
+    c.ashlar("volume", "undelete", "kept")
+    write(c, "kept", (0, b"oops" * MIB))
+    page.go("Snapshots", "kept-nightly")
+    page.do("Revert kept to this", confirmation="kept")
+    assert [contents(c, name)[:4] for name in ("kept", "template")] == [b"mine", bytes(4)]
+
+
 def test_selected_volumes_are_snapshotted_deleted_restored_and_purged(make_cluster, page):
     c = make_cluster(*SMALL, "--mdm", "1", "--gateway")
     c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
@@ -84,7 +124,11 @@ def test_selected_volumes_are_snapshotted_deleted_restored_and_purged(make_clust
     page.go("Volumes")
     page.shows("2 of 2 deleted volumes")
     page.select("the deleted volumes on this page")
-    page.do("Purge selected", confirmation="purge 2")
+    page.press("Purge selected")
+    page.shows("For each of them: Destroys the deleted volume's data, and frees its space. This cannot be undone.")
+    assert page.inspect("purge-selected", VIEWS) == []
+    page.fill(confirmation="purge 2")
+    page.confirm()
     assert (names(), names("/deleted-volumes")) == (["db", "web1", "web2", "web3"], [])
 
     page.select("the volumes on this page")
@@ -94,6 +138,7 @@ def test_selected_volumes_are_snapshotted_deleted_restored_and_purged(make_clust
     page.shows("3 selected")
     page.press("Delete selected")
     page.shows("This deletes web1, web2 and web3")
+    page.shows("For each of them: Destroys the volume and its data. It can be restored from Deleted volumes for 1 d.")
     assert page.inspect("delete-selected", VIEWS) == []
     page.fill(confirmation="delete 4" + ENTER)
     page.shows("does not match")

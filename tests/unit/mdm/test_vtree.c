@@ -487,6 +487,21 @@ static void revert_waits_for_unmap_and_fence(void **state)
 	assert_int_equal(revert(c.res.id, snap), ASH_E_INVALID);
 }
 
+static void a_snapshot_remembers_the_first_parent_that_it_loses(void **state)
+{
+	uint64_t upper = snapshot(base), lower = snapshot(upper), snap = snapshot(lower);
+	uint64_t early_parent = snapshot(base), early = snapshot(early_parent);
+
+	c.st->system->level = ash_gate_level_of(ASH_GATE_OPERATORS) - 1;
+	assert_int_equal(delete_volume(early_parent, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	assert_int_equal(mdm_volume(c.st, early)->original_parent, 0);
+	c.st->system->level = ASH_GATE_SUPPORTED_LEVEL;
+	assert_int_equal(delete_volume(lower, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	assert_int_equal(delete_volume(upper, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	assert_int_equal(mdm_volume(c.st, snap)->parent, base);
+	assert_int_equal(mdm_volume(c.st, snap)->original_parent, lower);
+}
+
 static void secure_and_retained_volumes_last_their_time(void **state)
 {
 	uint64_t snap = snapshot(base), root = mdm_volume(c.st, snap)->layer;
@@ -767,6 +782,7 @@ int main(int argc, char **argv)
 		TEST(largest_groups_are_created_and_deleted),
 		TEST(recovery_switches_prepared_heads),
 		TEST(revert_waits_for_unmap_and_fence),
+		TEST(a_snapshot_remembers_the_first_parent_that_it_loses),
 		TEST(secure_and_retained_volumes_last_their_time),
 		TEST(a_writer_in_any_phase_prevents_a_replacement),
 		TEST(a_replaced_volume_leaves_its_vtree),

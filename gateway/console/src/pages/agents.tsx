@@ -142,6 +142,7 @@ const format = (cluster: Cluster, disk: v1.Disk) =>
   prompt({
     title: `Add ${nameOfDisk(disk)}`,
     verb: "Format and add",
+    operation: "addDisk",
     text: `${describe(disk)}, and must still be blank.`,
     fields: { pool_id: field.pick("Pool", poolOptions(cluster)) },
     submit: async (values) => void (await post(`disks/${disk.id}/actions/add`, values)),
@@ -152,6 +153,8 @@ const formatAll = (cluster: Cluster, disks: v1.Disk[]) => {
   return prompt({
     title: `Add ${plural(disks.length, "disk")}`,
     verb: "Format and add",
+    operation: "addDisk",
+    bulk: true,
     text: `This formats ${listed(disks.map(nameOfDisk), 10)}. Each must still be blank.`,
     fields: { pool_id: field.pick("Pool", poolOptions(cluster)) },
     submit: (values, _, report) => run((disk) => post(`disks/${disk.id}/actions/add`, values), report),

@@ -37,10 +37,7 @@ const typed = (phrase: string) =>
 function undoOf(cluster: Cluster, volumes: v1.Volume[]) {
   const pools = [...groupBy(volumes, (volume) => volume.pool_id)];
   return pools
-    .map(
-      ([pool, [first]]) =>
-        (pools.length > 1 ? `In ${nameOf(cluster, pool)}: ` : "") + retention(cluster, first!).replace(/^It /, "Each "),
-    )
+    .map(([pool, [first]]) => (pools.length > 1 ? `In ${nameOf(cluster, pool)}: ` : "") + retention(cluster, first!))
     .join(" ");
 }
 
@@ -50,7 +47,10 @@ function removeAll(cluster: Cluster, volumes: v1.Volume[]) {
     title: `Delete ${plural(volumes.length, volumes.every(isSnapshot) ? "snapshot" : "volume")}?`,
     verb: "Delete",
     danger: true,
-    text: `This deletes ${allNames(volumes)}, but no other snapshots or clones. ${undoOf(cluster, volumes)}`,
+    operation: "deleteVolume",
+    bulk: true,
+    undo: undoOf(cluster, volumes),
+    text: `This deletes ${allNames(volumes)}, but no other snapshots or clones.`,
     fields: { confirmation: typed(`delete ${volumes.length}`) },
     submit: (_, __, report) => run(({ id }) => del(pathOf(VOLUME, id)), report),
   });
@@ -84,7 +84,9 @@ function purgeAll(volumes: v1.DeletedVolume[]) {
     title: `Purge ${plural(volumes.length, "deleted volume")}?`,
     verb: "Purge",
     danger: true,
-    text: `This purges ${allNames(volumes)}. This cannot be undone.`,
+    operation: "purgeDeletedVolume",
+    bulk: true,
+    text: `This purges ${allNames(volumes)}.`,
     fields: { confirmation: typed(`purge ${volumes.length}`) },
     submit: (_, __, report) => run(({ id }) => del(`deleted-volumes/${id}`), report),
   });

@@ -16,13 +16,19 @@ function protection(volume: v1.Volume) {
   return (volume.read_only ? "Read-only" : "Writable") + (volume.locked ? ", locked" : "");
 }
 
-/** A replacement gives the former data the volume's own parent, which never had that data. */
-const originOf = (volume: v1.Volume) => volume.contents_of_id ?? volume.parent_id;
+/** The volume that had this data. Once that is deleted or replaced, the parent is an ancestor that never had it. */
+const originOf = (volume: v1.Volume) => volume.contents_of_id ?? volume.original_parent_id ?? volume.parent_id;
+
+/** Null if that was deleted. */
+export const sourceOf = (cluster: Cluster, volume: v1.Volume) =>
+  cluster.names.has(originOf(volume) ?? "") ? originOf(volume) : null;
 
 /** A revert overwrites only a volume or clone, and only with a snapshot of its own. */
 export function revertAction(cluster: Cluster, snapshot: v1.Volume, label?: string) {
   const volume = byId(cluster.volumes, originOf(snapshot));
   if (!volume || isSnapshot(volume) || !isSnapshot(snapshot)) return undefined;
+  const related = snapshot.vtree_id === volume.vtree_id && snapshot.lineage_id === volume.lineage_id;
+  if (!related && !snapshot.contents_of_id) return undefined;
   const release = volume.publication_protocol ? "Suspend" : "Unmap";
   const blocked = mappingsOf(cluster, volume).length ? `${release} ${volume.name} first` : undefined;
   const revert = () => prompts.revert(cluster, volume, snapshot);
@@ -33,7 +39,9 @@ export function revertAction(cluster: Cluster, snapshot: v1.Volume, label?: stri
 export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
   const policies = cluster.snapshot_policies;
   const policy = byId(policies, volume.snapshot_policy_id);
-  const children = cluster.volumes.filter((each) => originOf(each) === volume.id).reverse();
+  const children = cluster.volumes
+    .filter((each) => (sourceOf(cluster, each) ?? each.parent_id) === volume.id)
+    .reverse();
   const actions = [
     policy && action("Leave policy", "frontend", () => prompts.leavePolicy(volume, policy)),
     !volume.snapshot_policy_id &&
@@ -60,6 +68,7 @@ export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: v1.
           >
             <span class="muted">
               {isSnapshot(child) ? "Snapshot" : "Clone"}, {dateTime(child.created_unix_s * 1000)}. {protection(child)}.
+              {originOf(child) !== volume.id && " Its source was deleted."}
               {child.incomplete && " Incomplete."}
             </span>
           </Item>
@@ -108,7 +117,7 @@ export function Snapshots({ cluster }: PageProps) {
       class: "muted",
     },
     { ...link<v1.Volume>("Name", cluster, "volumes", (row) => row.id), class: "wrap" },
-    { ...link<v1.Volume>("Source", cluster, "volumes", (row) => row.parent_id), class: "wrap" },
+    { ...link<v1.Volume>("Source", cluster, "volumes", (row) => sourceOf(cluster, row)), class: "wrap" },
     ...tenantColumn(cluster),
     { title: "Protection", value: protection, class: "wrap" },
     numeric("Size", (row) => row.size_bytes, bytes),

@@ -190,7 +190,7 @@ static void leave_children(struct mdm_state *st, int kind, enum mdm_index by_vtr
 	MDM_EACH_BY(st, by_vtree, vol->vtree, Pb__Volume, child) {
 		if (child->parent != vol->id)
 			continue;
-		child->parent = vol->parent;
+		mdm_volume_pass_up(st, child, vol);
 		mdm_touch(st, kind, child);
 	}
 }

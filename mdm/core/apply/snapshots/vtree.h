@@ -97,6 +97,8 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force);
 /* Unmaps and frees @vol. Unless @purge, the pool's retention applies. */
 void mdm_volume_delete(struct mdm_state *st, Pb__Volume *vol, bool purge);
+/* Passes @child from its parent @vol to that one's parent. The caller touches it. */
+void mdm_volume_pass_up(const struct mdm_state *st, Pb__Volume *child, const Pb__Volume *vol);
 /* Keeps the volume's present contents as a deleted volume, if the pool has a retention. */
 void mdm_volume_retain_contents(struct mdm_state *st, const Pb__Volume *vol);
 /* True if CmdExpire would change something at that time. */

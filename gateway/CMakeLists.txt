@@ -14,8 +14,8 @@ ashlar_folder_sources(console_sources console_api shared)
 ashlar_tree_sources(v1_sources v1)
 set_source_files_properties(${v1_sources} PROPERTIES COMPILE_OPTIONS -Wno-missing-field-initializers)
 target_sources(ashlar-gateway PRIVATE recall.c ${console_sources} ${v1_sources})
-target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base ashlar_view ashlar_simulate PkgConfig::MICROHTTPD
-  PkgConfig::SODIUM)
+target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base ashlar_view ashlar_simulate ashlar_transfer
+  PkgConfig::MICROHTTPD PkgConfig::SODIUM)
 target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 
 set(catalog ${CMAKE_CURRENT_SOURCE_DIR}/scaleio/catalog.json)

@@ -11,6 +11,7 @@
 #include "gateway/credentials.h"
 #include "gateway/http/server.h"
 #include "gateway/scaleio/scaleio.h"
+#include "gateway/shared/imports.h"
 #include "gateway/shared/predictor.h"
 #include "gateway/shared/tenants.h"
 #include "gateway/shared/watch.h"
@@ -161,9 +162,11 @@ static struct ash_error serve(void)
 	if (gw.cache.link) {
 		gw.watch = gw_watch_start(&gw.cache, ash_daemon_setting("state-dir"));
 		gw.predictor = gw_predictor_start(gw.cache.link);
+		gw.imports = gw_imports_new();
 		err = gw.watch && gw.predictor
 			      ? serve_http(&gw, &opts)
 			      : ash_error_make(ASH_E_INTERNAL, "cannot start a thread");
+		gw_imports_free(gw.imports);
 		gw_predictor_stop(gw.predictor);
 		if (gw.watch)
 			gw_watch_stop(gw.watch);

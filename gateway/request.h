@@ -80,6 +80,7 @@ struct gateway {
 	struct gw_tenants *tenants;
 	struct gw_watch *watch;
 	struct gw_predictor *predictor;
+	struct gw_imports *imports;
 	struct gw_recall recall;
 	sem_t workers;	/* bounds the requests that build responses */
 	sem_t monitors; /* the same for monitoring, which slow changes must not starve */

@@ -31,6 +31,7 @@ static const struct {
 	{EVERYONE, "get:* *:session* post:targets/actions/generate-secret"},
 	{EVERYONE & ~ROLE(MONITOR), "*:alerts*"},
 	{FRONTEND | BACKEND, "post:drills/*/abort"},
+	{SUPER, "post:mdms/actions/back-up"},
 	{BACKEND, "post:mdms/*-leadership post:mdms/*-address"},
 	{ADMIN, "*:mdms* *:drills* *:drill-schedules* post:agents/*/set-mdm-count"},
 	{ADMIN, "post:agents/*/upload-release"},

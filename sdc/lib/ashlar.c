@@ -14,6 +14,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "sdc/lib/ashlar_int.h"
+#include "sdc/lib/connect_as.h"
 
 /* Of a volume, looked at in one go. */
 #define STATUS_BYTES (32ull << 20)
@@ -234,6 +235,12 @@ static void watch_forks(void)
 int ash_connect(const struct ash_connect_opts *opts, struct ash_cluster **ret_cluster,
 		char *message)
 {
+	return ash_connect_as(opts, NULL, ret_cluster, message);
+}
+
+int ash_connect_as(const struct ash_connect_opts *opts, const struct ash_credentials *credentials,
+		   struct ash_cluster **ret_cluster, char *message)
+{
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	static const struct ash_connect_opts none;
 	struct ash_cluster *c = ash_xcalloc(1, sizeof(*c));
@@ -250,7 +257,8 @@ int ash_connect(const struct ash_connect_opts *opts, struct ash_cluster **ret_cl
 					   .state_dir = opts->state_dir,
 					   .io_timeout_ms = opts->io_timeout_ms,
 					   .requests = opts->requests,
-					   .spin_us = opts->spin_us};
+					   .spin_us = opts->spin_us,
+					   .credentials = credentials};
 	c->wake.fn = aio_on_wake;
 	c->alarm.fn = on_alarm;
 	err = sdc_identity_find(opts->guid, opts->sdc_name, opts->state_dir, c->mdms, &c->opts.id);

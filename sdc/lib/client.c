@@ -215,6 +215,9 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 	struct ash_ctl *ctl;
 
 	memset(c, 0, sizeof(*c));
+	mopts.own = opts->credentials;
+	if (mopts.own)
+		mopts.state_dir = NULL;
 	err = ash_transport_opts_read(NULL, &ropts.transport);
 	if (ash_failed(&err))
 		return err;

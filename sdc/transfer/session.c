@@ -12,6 +12,7 @@
 #include "common/base/gate.h"
 #include "common/base/uuid.h"
 #include "common/map/pages.h"
+#include "sdc/lib/connect_as.h"
 #include "sdc/transfer/volumes.h"
 
 #define RESENDS 3
@@ -275,7 +276,7 @@ void ash_session_connect(struct ash_session *s)
 	if (!ash_session_ok(s) || s->cluster)
 		return;
 	add_sdc(s, guid);
-	if (ash_session_ok(s) && ash_connect(&opts, &s->cluster, message))
+	if (ash_session_ok(s) && ash_connect_as(&opts, s->env->credentials, &s->cluster, message))
 		s->err = ash_error_make(ASH_E_STATE, "%.400s", message);
 	ash_session_refresh(s);
 	for (size_t i = 0; ash_session_ok(s) && i < s->map->n_sdcs; i++)

@@ -12,6 +12,8 @@
 #include "sdc/lib/ashlar.h"
 #include "sdc/transfer/stream.h"
 
+struct ash_credentials;
+
 struct ash_transfer_progress {
 	uint64_t size_bytes;	   /* of the volume */
 	uint64_t done_bytes;	   /* position in the volume */
@@ -28,6 +30,7 @@ struct ash_transfer_progress {
  *	means that the outcome is unknown.
  *
  * The others may be NULL:
+ * @credentials: of the data client, instead of this host's; see ash_connect_as().
  * @cancelled: polled, also from a thread of the library. Once it is true, the transfer aborts its
  *	I/O, removes its temporary objects and fails.
  * @progress: called after each extent.
@@ -39,6 +42,7 @@ struct ash_transfer_progress {
  */
 struct ash_transfer_env {
 	const char *mdms;
+	const struct ash_credentials *credentials;
 	uint32_t timeout_ms, queue_depth;
 	Pb__Reply *(*call)(void *arg, Pb__Request *request, struct ash_error *ret_err);
 	bool (*cancelled)(void *arg);

@@ -45,7 +45,7 @@ ROOMS = [
     ("sdc/core/", CORE),
     ("mdm/", ["mdm/core/", "proto/"] + COMMON),
     ("sds/", ["sds/core/", "proto/"] + COMMON),
-    ("sdc/transfer/", ["sdc/lib/ashlar.h", "common/base/", "common/map/", "proto/"]),
+    ("sdc/transfer/", ["sdc/lib/ashlar.h", "sdc/lib/connect_as.h", "common/base/", "common/map/", "proto/"]),
     ("sdc/backup/", ["sdc/transfer/", "common/base/", "common/map/", "proto/"]),
     ("sdc/load/", ["sdc/lib/ashlar.h", "common/base/", "common/shared/"]),
     *((f"sdc/{name}/", FRONT_END) for name in FRONT_ENDS),
@@ -63,7 +63,7 @@ ROOMS = [
               "sdc/transfer/transfer.h", "sdc/transfer/stream_fd.h", "sdc/transfer/signature.h", "sdc/transfer/dedup.h",
               "sdc/transfer/chain.h", "sdc/backup/backup.h",
               "simulate/simulate.h", "simulate/predict.h"] + [f"sdc/{name}/{name}.h" for name in FRONT_ENDS] + COMMON),
-    ("gateway/", ["proto/", "simulate/predict.h"] + COMMON),
+    ("gateway/", ["proto/", "simulate/predict.h", "sdc/transfer/transfer.h", "sdc/transfer/signature.h"] + COMMON),
     ("tests/", [""]),
 ]
 GATES = "common/base/gate.h"

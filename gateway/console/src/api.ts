@@ -56,12 +56,14 @@ export async function getAll<T>(collection: string, query: Query = {}): Promise<
   return next ? [...items, ...(await getAll<T>(collection, { ...query, after: next }))] : items;
 }
 
+export const refresh = () => changes.dispatchEvent(new Event("change"));
+
 /** Sends a change, then refreshes everything on screen. */
 async function change<T>(...parameters: Parameters<typeof request>) {
   try {
     return await request<T & { note?: string }>(...parameters);
   } finally {
-    changes.dispatchEvent(new Event("change"));
+    refresh();
   }
 }
 

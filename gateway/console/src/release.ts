@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: MIT
 // Reads and uploads the output of deploy/make-release. The servers verify it; these checks only catch mistakes.
-import { ApiError, send } from "./api";
 import { fail } from "./fields";
 import { bytes } from "./format";
 import type { Progress } from "./forms";
+import { PART_BYTES, sendPart } from "./parts";
 
-const PART_BYTES = 168 << 10;
 const MANIFEST_MAX_BYTES = 4096;
-const ATTEMPTS = 10;
-const PAUSE_MS = 1500;
 
 export interface Release {
   version: string;
@@ -37,28 +34,8 @@ export async function readRelease(chosen: File[], formats: string[], ofServers: 
   return { version, files };
 }
 
-const base64 = (part: Blob) =>
-  new Promise<string>((resolve, reject) => {
-    const reader = new FileReader();
-    reader.onload = () => resolve((reader.result as string).replace(/^.*,/, ""));
-    reader.onerror = () => reject(new Error("The file has changed, or cannot be read; choose it again"));
-    reader.readAsDataURL(part);
-  });
-
 /** After a change of MDM leader, the agents are not ready for a moment. */
-const mayPass = ({ status, code }: ApiError) => !status || code === "unavailable" || code === "wrong_state";
-
-/** Repeating a part is harmless. */
-async function sendPart(part: object) {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await send("agents/actions/upload-release", part);
-    } catch (error) {
-      if (attempt === ATTEMPTS || !(error instanceof ApiError && mayPass(error))) throw error;
-    }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-  }
-}
+const TRANSIENT = ["unavailable", "wrong_state"];
 
 export async function upload({ files }: Release, report: (progress: Progress) => void) {
   const total = files.reduce((sum, [, { size }]) => sum + size, 0);
@@ -67,7 +44,7 @@ export async function upload({ files }: Release, report: (progress: Progress) =>
     for (let offset = 0; offset < file.size; offset += PART_BYTES) {
       const part = file.slice(offset, offset + PART_BYTES);
       report({ text: `Uploaded ${bytes(done)} of ${bytes(total)}`, done, total });
-      await sendPart({ file: kind, offset, data: await base64(part) });
+      await sendPart("agents/actions/upload-release", { file: kind, offset }, part, TRANSIENT);
       done += part.size;
     }
 }

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
+#include <sodium.h>
 #include <string.h>
 
+#include "common/base/clean.h"
+#include "common/map/map_file.h"
 #include "gateway/v1/resources/storage.h"
 
 #define MEMBERS_MAX 5
@@ -102,6 +105,29 @@ static bool name_removed(struct v1_call *c, Pb__Request *req)
 	return true;
 }
 
+/* ---------------------------------------------------------------- backups */
+
+/* The MDM has checked the caller's role, and written the audit record. */
+static bool show_backup(struct v1_call *c)
+{
+	const Pb__BackupReply *backup = c->reply->backup;
+	struct ash_map_file file = {0};
+	ash_auto_free char *text = NULL;
+	size_t room;
+
+	if (c->reply->r_case != PB__REPLY__R_BACKUP)
+		return v1_fail(c, V1_INTERNAL, NULL, "Incomplete reply from the MDM");
+	ash_map_file_add_packed(&file, backup->state.data, backup->state.len);
+	room = sodium_base64_encoded_len(file.bytes, sodium_base64_VARIANT_ORIGINAL);
+	text = ash_xcalloc(1, room);
+	sodium_bin2base64(text, room, file.data, file.bytes, sodium_base64_VARIANT_ORIGINAL);
+	free(file.data);
+	gw_set_text(c->result, "data", text);
+	gw_set_number(c->result, "map_version", backup->version);
+	gw_set_bool(c->result, "has_keys", backup->secret);
+	return true;
+}
+
 /* clang-format off */
 #define DRY_RUN \
 	{"dry_run", ASH_ATTR_BOOL, "Check the change without applying it", ASH_DEFAULT(false), \
@@ -157,6 +183,11 @@ static const struct v1_action actions[] = {
 		    .input = "/mdm_change.member.client_address"}),
 	 "/mdm_change.op=remove-address /mdm_change.member.name=$name", ASH_GATE_MULTIPATH,
 	 .id = "removeMdmAddress"},
+	{"back-up", "Get a backup of the MDM state, as `ashlar mdm backup` writes it", NULL, "/backup",
+	 .collection = true, .finish = show_backup, .id = "backUpMdms",
+	 .result = ASH_ATTRS({"data", ASH_ATTR_TEXT, "The file, in Base64"},
+			     {"map_version", ASH_ATTR_NUMBER, "Of the state in it"},
+			     {"has_keys", ASH_ATTR_BOOL, "It contains the cluster's keys, and must be kept secret"})},
 	{0},
 };
 /* clang-format on */

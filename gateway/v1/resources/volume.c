@@ -2,6 +2,7 @@
 /* Volumes, which include snapshots and clones, and their migration. */
 #include <string.h>
 
+#include "gateway/v1/resources/import.h"
 #include "gateway/v1/resources/storage.h"
 #include "gateway/v1/v1.h"
 
@@ -221,6 +222,13 @@ static const struct v1_action actions[] = {
 	 .finish = name_migration, .id = "cancelVolumeMigration"},
 	{"seal", "Seal its data now, whatever its age", NULL,
 	 "volume_set.volume=$id volume_set.seal_now=1", ASH_GATE_SEALING, .finish = v1_name_seal},
+	{"import", "Begin to import a raw disk image as a new volume; upload its parts to the same gateway",
+	 v1_import_params, .feature = ASH_GATE_IMPORTS, .collection = true, .run = v1_begin_import,
+	 .result = ASH_ATTRS({"import_id", ASH_ATTR_ID, "It expires after two minutes without a part"}),
+	 .id = "importVolume"},
+	{"upload", "Send the next part of an image, or repeat one. The last part creates the volume",
+	 v1_upload_params, .collection = true, .run = v1_upload_part, .result = v1_upload_result,
+	 .id = "uploadImagePart"},
 	{0},
 };
 /* clang-format on */

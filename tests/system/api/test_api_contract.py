@@ -55,7 +55,7 @@ CHANGERS = {
 # Exceptions and other collections, by METHOD:PATH. The first match counts.
 ALLOWED = {
     "POST:/targets/actions/generate-secret": EVERYONE,
-    "POST:/servers/*replace* POST:/servers/*remov* POST:/agents/*/accept": SUPER,
+    "POST:/servers/*replace* POST:/servers/*remov* POST:/agents/*/accept POST:/mdms/*/back-up": SUPER,
     "POST:/agents/*/set-mdm-count POST:/agents/*/upload-release": ADMIN,
     "GET:/directories* GET:/directory-grants*": ADMIN | SECURITY,
     "*:/directories* *:/directory-grants*": SECURITY,
@@ -176,6 +176,8 @@ def make_examples(cluster, stack):
         "previewDrill": drill,
         "createDrillSchedule": lambda: {"zone": "UTC", "paused": True, "accept_no_redundancy": True},
         "uploadRelease": lambda: {"data": "AAAA"},
+        "importVolume": lambda: {"pool_id": pool, "password": PASSWORD},
+        "uploadImagePart": lambda: {"data": "AAAA"},
         "parseValue": lambda: {"text": "5k"},
         "acceptClock": lambda: {"caller_unix_ms": 1},
         "createReplicationGroup": lambda: {"members": [{"volume_id": examples.make("volumes")}], "rpo_seconds": 3600},

@@ -4,7 +4,7 @@ import { del, post } from "../api";
 import { act, creation, pathOf, settingsAction } from "../attributes";
 import * as field from "../fields";
 import { action, Actions, prompt } from "../forms";
-import { probeOf, type Cluster } from "../model";
+import { isOpen, probeOf, type Cluster } from "../model";
 import { MDM } from "../resources";
 import type * as v1 from "../v1";
 import { Badge, Card, Item } from "../widgets";
@@ -48,10 +48,39 @@ const makeLeader = ({ id, name }: v1.Mdm) =>
     submit: () => act(MDM, id, "transfer-leadership"),
   });
 
+const DOWNLOAD_MS = 60_000;
+
+function download(name: string, base64: string) {
+  const text = atob(base64);
+  const data = new Uint8Array(text.length).map((_, index) => text.charCodeAt(index));
+  const href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
+}
+
+const backUp = (cluster: Cluster) =>
+  prompt({
+    title: "Back up the MDMs",
+    verb: "Download",
+    text: `The file has the cluster's configuration, but no volume data.${
+      isOpen(cluster) ? "" : " It contains the cluster's keys, so keep it secret. The audit log records the download."
+    }`,
+    submit: async () => {
+      const { data, map_version } = await post<{ data: string; map_version: number }>("mdms/actions/back-up");
+      const name = `${cluster.name}-${map_version}.mdm`;
+      download(name, data);
+      return { result: <p>Check that your browser has saved {name}, and keep it outside the cluster.</p> };
+    },
+  });
+
 export function Mdms({ cluster, children }: { cluster: Cluster; children?: ComponentChildren }) {
   const { outage } = cluster;
+  const actions = [
+    action("Back up", "superuser", () => backUp(cluster)),
+    action("Add MDM", "administer", () => addMdm()),
+  ];
   return (
-    <Card title="MDMs" aside={!outage && <Actions list={[action("Add MDM", "administer", () => addMdm())]} />}>
+    <Card title="MDMs" aside={!outage && <Actions list={actions} />}>
       {children}
       <div class="mdms">
         {cluster.mdms.map((mdm) => {

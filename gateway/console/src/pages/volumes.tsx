@@ -14,11 +14,12 @@ import { HowToAttach } from "./attaching";
 import { lastBackup } from "./backups";
 import { bulkOfDeleted, bulkOfVolumes } from "./bulk";
 import { confirm, rename } from "./common-prompts";
+import { importAction } from "./image-import";
 import { editLabels, labelText } from "./labels";
 import { map, MappingItem } from "./mappings";
 import { sealingFacts } from "./sealing";
 import { protect, removeGroup } from "./snapshot-prompts";
-import { revertAction, SnapshotsOf } from "./snapshots";
+import { revertAction, SnapshotsOf, sourceOf } from "./snapshots";
 import { publish, Published, useTargets } from "./targets";
 import * as prompts from "./volume-prompts";
 
@@ -73,6 +74,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
     ? cluster.volumes.filter((each) => each.consistency_group_id === volume.consistency_group_id)
     : [];
   const replication = byId(cluster.replication_groups, volume.replication_group_id);
+  const source = sourceOf(cluster, volume);
   const policy = volume.created_by_policy_id ?? volume.snapshot_policy_id;
   const seal = () =>
     confirm(`Seal ${volume.name} now?`, "Seal", "Its data is sealed in the background, whatever its age.", () =>
@@ -113,7 +115,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
             Guarantee: volume.min_iops && `${count(volume.min_iops)} IOPS, ${volume.guarantee ?? "not measured"}`,
             Throttled: !!volume.throttled_percent && `${volume.throttled_percent}% of requests`,
             Created: dateTime(volume.created_unix_s * 1000),
-            Source: volume.parent_id && <Link to="volumes" id={volume.parent_id} />,
+            Source: source ? <Link to="volumes" id={source} /> : volume.original_parent_id && "Deleted",
             "Read-only": volume.type !== "volume" && yesNo(isReadOnly(volume)),
             Locked: volume.created_by_policy_id && yesNo(volume.locked),
             "Secure until": volume.secure_until_unix_s && dateTime(volume.secure_until_unix_s * 1000),
@@ -208,12 +210,15 @@ export function Volumes({ cluster, id }: PageProps) {
       <div class="stack" hidden={!!selected}>
         <Table
           noun="volumes"
-          empty="Create one, or import a disk image with `ashlar volume import`."
+          empty={isTenant(cluster) ? "Create one." : "Create one, or import a disk image."}
           bulk={bulkOfVolumes(cluster)}
           rows={selected ? [] : cluster.volumes.filter((volume) => !isSnapshot(volume))}
           columns={columns}
           rowKey={(volume) => volume.id}
-          actions={[action("Create volume", "frontend", () => prompts.create(cluster), { primary: true })]}
+          actions={[
+            importAction(cluster),
+            action("Create volume", "frontend", () => prompts.create(cluster), { primary: true }),
+          ]}
         />
         {!selected && cluster.deleted_volumes.length > 0 && <Deleted cluster={cluster} />}
       </div>

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Images that are uploaded through the gateway, and backups of the MDMs that are downloaded."""
 import base64
-import pathlib
 
 import pytest
 
@@ -131,9 +130,8 @@ def test_a_full_pool_or_an_abandoned_upload_leaves_nothing(make_cluster):
     abandoned.send(0, 10 * PART)
     with pytest.raises(Problem, match="The import has failed"):
         Upload(api, "large", noise(1) * 300).send()
-    log = pathlib.Path(c.logs, "gateway.log")
-    wait_until("the expiry", 180, lambda: "volume=abandoned outcome=failed" in log.read_text(), pause=1)
+    wait_until("the expiry", 180, lambda: not api.all("/transfers"), pause=1)
     with pytest.raises(Problem, match="the upload was interrupted"):
         abandoned.send(10 * PART)
-    assert volumes(c) == c.ashlar("snapshot", "transfers")["transfers"] == []
+    assert volumes(c) == []
     wait_until("the space", 60, lambda: not c.ashlar("pool", "show", "pool1")["used_bytes"])

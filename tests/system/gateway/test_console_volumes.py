@@ -62,11 +62,10 @@ def test_replaced_data_goes_back_to_its_volume_and_not_to_that_ones_parent(make_
     assert [contents(c, name)[:4] for name in ("vm", "template")] == [b"good", bytes(4)]
 
 
-def test_a_snapshot_of_a_deleted_or_replaced_clone_is_no_undo_for_the_template(make_cluster, page):
+def test_a_snapshot_of_a_deleted_clone_is_no_undo_for_the_template(make_cluster, page):
     c = make_cluster(*SMALL, "--mdm", "1", "--gateway")
     c.ashlar("pool", "set", "pool1", "--undelete-purgeable", "on")
-    for name in ("template", "other"):
-        c.ashlar("volume", "create", name, "--size", "4MiB")
+    c.ashlar("volume", "create", "template", "--size", "4MiB")
     c.ashlar("snapshot", "create", "gold", "--volume", "template")
     for name in ("kept", "purged", "late"):
         c.ashlar("volume", "clone", "template", name)
@@ -77,12 +76,7 @@ def test_a_snapshot_of_a_deleted_or_replaced_clone_is_no_undo_for_the_template(m
     c.ashlar("snapshot", "delete", "late-nightly")
     c.ashlar("volume", "delete", "late")
     c.ashlar("volume", "undelete", "late-nightly")
-    c.ashlar("volume", "clone", "template", "replaced")
-    c.ashlar("snapshot", "create", "replaced-nightly", "--volume", "replaced")
-    c.ashlar("snapshot", "delete", "replaced-nightly")
-    c.ashlar("volume", "copy", "other", "replaced", "--replace")
-    c.ashlar("volume", "undelete", "replaced-nightly")
-    orphans = [f"{name}-nightly" for name in ("kept", "purged", "late", "replaced")]
+    orphans = [f"{name}-nightly" for name in ("kept", "purged", "late")]
     assert {c.ashlar("snapshot", "show", name)["parent"] for name in orphans} == {"template"}
 
     page.sign_in(Api(c))

@@ -137,10 +137,11 @@ static void describe_last_replicas(size_t pgs, uint64_t chunks, Pb__Alert *alert
 	if (alert->next_step != protobuf_c_empty_string)
 		free(alert->next_step);
 	snprintf(text, sizeof(text),
-		 "Do not pull the disk or stop its server. Bring back what is down, or let the "
-		 "rebuild %s: shorten the pool's rebuild grace period if it waits for that. Then "
-		 "replace the device.",
-		 pgs ? "copy those PGs" : "restore the missing shards");
+		 "Do not pull the disk or stop its server. Bring back what is down, or %s.",
+		 pgs ? "replace the device with a disk in another slot: those PGs are then copied "
+		       "at once"
+		     : "let the rebuild restore the missing shards: shorten the pool's rebuild "
+		       "grace period if it waits for that. Then replace the device");
 	alert->next_step = ash_xstrdup(text);
 }
 

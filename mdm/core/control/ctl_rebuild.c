@@ -194,6 +194,24 @@ static uint64_t worst_absent(const struct mdm_row *row)
 	return worst ? worst->device : 0;
 }
 
+static bool is_ailing(const struct repair *r, const Pb__Device *dev)
+{
+	return dev->disk_condition >= PB__DISK_CONDITION__DISK_BAD_SECTORS ||
+	       svc_dev(r->svc, dev->id)->stats.recent_errors;
+}
+
+/* Whether all its current replicas are on ailing disks that are being replaced or removed. */
+static bool needs_rescue(const struct repair *r, const struct mdm_row *row)
+{
+	for (const struct mdm_replica *c = row->replica; c < row->replica + row->replicas; c++) {
+		const Pb__Device *dev = mdm_device(r->svc->st, c->device);
+
+		if (c->state == ASH_REPLICA_IN_SYNC && !(dev->leaving && is_ailing(r, dev)))
+			return false;
+	}
+	return true;
+}
+
 void rebuild_replace(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
 	const struct mdm_row *row = &rows->row[pg];
@@ -201,6 +219,10 @@ void rebuild_replace(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 
 	if (mdm_row_blocks_writes(r->pool, row) && ASH_RULE(MINIMUM_REBUILD)) {
 		ASH_COVER("rebuild_for_waiting_writes");
+		rebuild_extra(r, rows, pg);
+		return;
+	}
+	if (needs_rescue(r, row) && choose(r, rows, pg)) {
 		rebuild_extra(r, rows, pg);
 		return;
 	}

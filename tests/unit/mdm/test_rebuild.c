@@ -96,6 +96,50 @@ static void lost_copies_are_made_anew_after_the_grace(void **state)
 	desk_close(&d);
 }
 
+/* Return: the PGs that begin a rebuild during the grace period. */
+static unsigned rescued_from(Pb__DiskCondition condition, uint32_t errors, bool leaves,
+			     unsigned *ret_last)
+{
+	COMMAND(cmd, c, Leave, LEAVE, CMD_LEAVE, leave);
+	unsigned rescued = 0;
+	struct desk d;
+
+	desk_cluster(&d, 4);
+	desk_volume(&d, NULL);
+	desk_servers[0].alive = false;
+	desk_servers[1].stats.device = d.c.dev[1];
+	desk_servers[1].stats.recent_errors = errors;
+	mdm_device(d.c.st, d.c.dev[1])->disk_condition = condition;
+	desk_pass(&d, 3000);
+	c.kind = PB__KIND__KIND_DEVICE;
+	c.id = d.c.dev[1];
+	if (leaves)
+		must(&d.c, &cmd);
+	desk_pass(&d, 3000);
+	*ret_last = 0;
+	for (uint32_t pg = 0; pg < GROUPS; pg++) {
+		if (mdm_row_find(row(&d, pg), d.c.dev[0]) < 0)
+			continue;
+		*ret_last += mdm_row_find(row(&d, pg), d.c.dev[1]) >= 0;
+		rescued += builds(row(&d, pg)) != 0;
+	}
+	desk_close(&d);
+	return rescued;
+}
+
+static void the_last_replicas_of_an_ailing_disk_leave_without_a_grace(void **state)
+{
+	unsigned last, rescued = rescued_from(PB__DISK_CONDITION__DISK_FAILING, 0, true, &last);
+
+	assert_true(last > 0);
+	assert_int_equal(rescued, last);
+	assert_int_equal(rescued_from(PB__DISK_CONDITION__DISK_BAD_SECTORS, 0, true, &last),
+			 rescued);
+	assert_int_equal(rescued_from(PB__DISK_CONDITION__DISK_SOUND, 1, true, &last), rescued);
+	assert_int_equal(rescued_from(PB__DISK_CONDITION__DISK_WORN, 0, true, &last), 0);
+	assert_int_equal(rescued_from(PB__DISK_CONDITION__DISK_FAILING, 0, false, &last), 0);
+}
+
 static void the_grace_is_the_pools(void **state)
 {
 	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
@@ -736,6 +780,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(lost_copies_are_made_anew_after_the_grace),
+		cmocka_unit_test(the_last_replicas_of_an_ailing_disk_leave_without_a_grace),
 		cmocka_unit_test(the_grace_is_the_pools),
 		cmocka_unit_test(a_failed_device_is_not_waited_for),
 		cmocka_unit_test(a_new_leader_gives_the_grace_anew),

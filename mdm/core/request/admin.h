@@ -58,8 +58,8 @@ bool admin_maintain_takes_room(const Pb__Command *cmd);
 struct ash_error admin_check_absence(const struct svc_call *call, bool *ret_wait);
 /* Whether @cmd, whose object exists, would be refused now. Stamps it in the same way. */
 struct ash_error admin_foresee_absence(struct mdm_service *svc, Pb__Command *cmd);
-/* Whether the removal of an SDS would be refused, even after its maintenance has ended. */
-struct ash_error admin_foresee_removal(struct mdm_service *svc, Pb__Command *cmd);
+/* Whether these removals of SDSs would be refused, even after their maintenance. NULL ends them. */
+struct ash_error admin_foresee_removals(struct mdm_service *svc, const Pb__Command *const *cmds);
 void admin_maintain_applied(struct svc_call *call);
 struct ash_error admin_remove_resolve(struct mdm_service *svc, const Pb__Admin *r,
 				      Pb__Command *cmd);

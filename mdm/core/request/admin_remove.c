@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/apply/apply.h"
@@ -307,7 +308,7 @@ struct ash_error admin_foresee_absence(struct mdm_service *svc, Pb__Command *cmd
 }
 
 /* Only a refusal that neither a report nor the end of a maintenance can change. */
-struct ash_error admin_foresee_removal(struct mdm_service *svc, Pb__Command *cmd)
+static struct ash_error foresee_removal(struct mdm_service *svc, const Pb__Command *cmd)
 {
 	struct ash_error err = ash_error_ok();
 
@@ -319,6 +320,50 @@ struct ash_error admin_foresee_removal(struct mdm_service *svc, Pb__Command *cmd
 		return err;
 	err = ledger_admit(svc, cmd);
 	return err.code == ASH_E_CAPACITY ? err : ash_error_ok();
+}
+
+/* Applies them to a copy of the state, so that each is checked after those before it. */
+static struct ash_error rehearse_removals(const struct mdm_state *st,
+					  const Pb__Command *const *cmds)
+{
+	struct ash_error err = ash_error_ok();
+	size_t bytes;
+	ash_auto_free uint8_t *data = mdm_snapshot(st, &bytes);
+	struct mdm_state *copy = mdm_restore(data, bytes, &err);
+
+	for (size_t i = 0; copy && cmds[i] && !ash_failed(&err); i++) {
+		Pb__Sds *sds = mdm_sds(copy, cmds[i]->remove->id);
+		Pb__Command cmd = *cmds[i];
+		struct mdm_result result;
+
+		if (idle_pool(st, &cmd))
+			continue;
+		sds->maintenance = PB__MAINTENANCE__MAINTENANCE_NONE;
+		sds->maintenance_ends = false;
+		cmd.unix_ms = st->unix_ms;
+		mdm_apply(copy, &cmd, copy->applied + 1, &result);
+		err = result.err;
+		mdm_result_done(&result);
+	}
+	mdm_state_free(copy);
+	return err;
+}
+
+struct ash_error admin_foresee_removals(struct mdm_service *svc, const Pb__Command *const *cmds)
+{
+	struct ash_error err = ash_error_ok();
+	size_t count = 0;
+
+	while (cmds[count] && !ash_failed(&err))
+		err = foresee_removal(svc, cmds[count++]);
+	if (ash_failed(&err) || count < 2)
+		return err;
+	err = rehearse_removals(svc->st, cmds);
+	if (!ash_failed(&err) && admin_remove_takes_room(cmds[0]) && room_known(svc))
+		err = ledger_admit_together(svc, cmds);
+	if (ash_failed(&err))
+		ash_error_wrap(&err, "its %zu SDSs cannot all be removed: ", count);
+	return err;
 }
 
 static void on_forgotten(struct mdm_service *svc, void *arg, int result,

@@ -246,6 +246,49 @@ static void a_removal_does_not_weaken_the_quorum(void **state)
 	rack_close();
 }
 
+/* Each of its two SDSs could go alone. */
+static void open_with_double_host4(void)
+{
+	rack_open(5);
+	rack_report(desk_servers[4].c, 3);
+	rack_pass(3000);
+}
+
+static void assert_removal_is_refused(const char *why)
+{
+	assert_int_not_equal(start(OP(REMOVE_SERVER), "host4", false), 0);
+	SAYS(rack.cli, "its 2 SDSs cannot all be removed");
+	SAYS(rack.cli, why);
+	assert_int_equal(mdm_operations(ST)->n_operations, 0);
+	MDM_EACH(ST, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		assert_false(dev->leaving);
+}
+
+static void use_each_disk(uint64_t bytes)
+{
+	for (unsigned i = 0; i < 5; i++) {
+		desk_servers[i].stats.device = rack.d.c.dev[i];
+		desk_servers[i].stats.used = bytes;
+	}
+	rack_pass(2000);
+}
+
+static void the_sdss_of_a_server_must_fit_together(void **state)
+{
+	open_with_double_host4();
+	use_each_disk(600 << 20);
+	assert_removal_is_refused("would be usable");
+	use_each_disk(0);
+	complete(OP(REMOVE_SERVER), "host4", false);
+	assert_int_equal(ST->table[PB__KIND__KIND_SDS].count, 3);
+	rack_close();
+
+	open_with_double_host4();
+	assert_int_equal(add_volume(&rack.d.c, "thick", rack.d.c.pool, 1600 << 20, false), 0);
+	assert_removal_is_refused("thick volumes");
+	rack_close();
+}
+
 static void older_mdms_never_see_these_operations(void **state)
 {
 	rack_open(4);
@@ -266,6 +309,7 @@ int main(void)
 		cmocka_unit_test(only_the_exit_ends_the_hold),
 		cmocka_unit_test(a_node_that_was_drained_before_stays_drained),
 		cmocka_unit_test(a_removal_does_not_weaken_the_quorum),
+		cmocka_unit_test(the_sdss_of_a_server_must_fit_together),
 		cmocka_unit_test(older_mdms_never_see_these_operations),
 	};
 

@@ -71,6 +71,10 @@ static uint64_t unit_in_view(void *arg, const Pb__Device *dev)
 		else
 			unit = c->unit;
 	}
+	for (size_t i = 0; c && c->along && c->along[i]; i++)
+		if (mdm_belongs(v->svc->st, dev, (int)c->along[i]->remove->kind,
+				c->along[i]->remove->id))
+			unit = 0;
 	if (c && c->up_only && !mdm_device_usable(v->svc->st, dev))
 		class = DEVICE_GONE;
 	if (class != DEVICE_SERVING) {

@@ -27,10 +27,11 @@ CONTROLLER_STATE(ledger, svc_ledger)
 struct ledger_change {
 	int kind;
 	uint64_t id;
-	uint64_t unit;		 /* it moves to this fault unit */
-	bool lost;		 /* the spare stands in for it */
-	bool drains;		 /* its replicas move to the other devices first */
-	bool up_only;		 /* every device that is down counts as lost */
+	const Pb__Command *const *along; /* NULL-ended removals that accompany it; or NULL */
+	uint64_t unit;			 /* it moves to this fault unit */
+	bool lost;			 /* the spare stands in for it */
+	bool drains;			 /* its replicas move to the other devices first */
+	bool up_only;			 /* every device that is down counts as lost */
 	const Pb__Pool *recoded; /* these sealing settings replace those of the pool with its id */
 };
 
@@ -149,6 +150,8 @@ uint64_t ledger_pending_transfers(struct mdm_service *svc, const Pb__Pool *pool)
  * Return: ASH_E_CAPACITY; ASH_E_STATE if a retry may succeed; code 0 also if it takes no space.
  */
 struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
+/* Whether the data fits after all of @removals, a NULL-ended list of drains that each fit alone. */
+struct ash_error ledger_admit_together(struct mdm_service *svc, const Pb__Command *const *removals);
 /* Whether @pool would admit @cmd if it held @unseen more than its reports show. */
 bool ledger_fits(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
 		 uint64_t unseen);

@@ -443,6 +443,30 @@ static struct ash_error admit_removal(struct mdm_service *svc, int kind, uint64_
 			      mdm_or_force(svc->st, kind, id));
 }
 
+struct ash_error ledger_admit_together(struct mdm_service *svc, const Pb__Command *const *removals)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		struct ledger_limits then;
+		struct ledger_account now;
+		Pb__Pool rest = *pool;
+
+		if (pool->table || !ledger_has_data(svc->st, pool))
+			continue;
+		rest.raw_before_loss = 0;
+		now = ledger_account(svc, pool);
+		then = ledger_limits(svc, &rest,
+				     &(struct ledger_change){.along = removals, .drains = true});
+		if (now.known && then.present.raw != now.limits.present.raw &&
+		    now.taken > then.capacity)
+			return ash_error_make(
+				ASH_E_CAPACITY,
+				"storage pool \"%s\" holds %s, and %s would be usable (after %u %% spare); add devices, delete volumes, or lower the spare",
+				pool->name, beside(now.taken, then.capacity).text,
+				beside(then.capacity, now.taken).text, pool->spare_pct);
+	}
+	return ash_error_ok();
+}
+
 static uint64_t capacity_without_spare(struct mdm_service *svc, const Pb__Pool *pool, int kind,
 				       uint64_t id, bool drains)
 {

@@ -151,6 +151,18 @@ static void start(struct svc_call *call)
 		svc_admin_propose(call);
 }
 
+/* For a call that has waited for the agents. */
+static void end_planning(struct svc_call *call, const struct ash_error *err)
+{
+	call->poll = NULL;
+	call->give_up = svc_give_up;
+	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
+	if (ash_failed(err))
+		svc_call_error(call, err);
+	else
+		start(call);
+}
+
 static void start_rolling(struct svc_call *call)
 {
 	struct ash_error err = svc_serves(call->svc)
@@ -159,13 +171,7 @@ static void start_rolling(struct svc_call *call)
 
 	agent_order_cancel(call->svc, call->result_id);
 	call->result_id = 0;
-	call->poll = NULL;
-	call->give_up = svc_give_up;
-	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
-	if (ash_failed(&err))
-		svc_call_error(call, &err);
-	else
-		start(call);
+	end_planning(call, &err);
 }
 
 static void await_inventories(struct svc_call *call)
@@ -202,7 +208,9 @@ static bool awaits_agent(struct mdm_service *svc)
 /* The steps check again, but by then the command has succeeded, and a maintenance has ended. */
 static struct ash_error check_sds_removals(struct mdm_service *svc, const Pb__Operation *plan)
 {
+	ash_auto_free Pb__Command **cmds = ash_xcalloc(plan->n_steps + 1, sizeof(void *));
 	struct ash_error err = ash_error_ok();
+	size_t count = 0;
 
 	for (size_t i = 0; i < plan->n_steps && !ash_failed(&err); i++) {
 		struct step_verdict v;
@@ -213,10 +221,13 @@ static struct ash_error check_sds_removals(struct mdm_service *svc, const Pb__Op
 		if (!v.request)
 			continue;
 		err = svc_resolve(svc, v.request->admin, v.request->admin->command);
-		if (!ash_failed(&err))
-			err = admin_foresee_removal(svc, v.request->admin->command);
+		cmds[count++] = ash_pb_clone(v.request->admin->command);
 		ash_pb_free(v.request);
 	}
+	if (!ash_failed(&err))
+		err = admin_foresee_removals(svc, (const Pb__Command *const *)cmds);
+	while (count)
+		ash_pb_free(cmds[--count]);
 	return err;
 }
 
@@ -234,13 +245,7 @@ static void start_removal(struct svc_call *call)
 		err = mdm_check(call->svc->st, call->cmd);
 	if (!ash_failed(&err))
 		err = check_sds_removals(call->svc, call->cmd->operation->plan);
-	call->poll = NULL;
-	call->give_up = svc_give_up;
-	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
-	if (ash_failed(&err))
-		svc_call_error(call, &err);
-	else
-		start(call);
+	end_planning(call, &err);
 }
 
 void admin_operation_applied(struct svc_call *call)

@@ -17,7 +17,7 @@
 #define MDM_DIR SERVER_STATE_ROOT "/mdm"
 #define MDM_UNIT "ashlar-mdm.service"
 #define ASK_MS 3000
-#define IDENTITY_BYTES 8192
+#define MEMBERS_BYTES 8192
 #define AGENTS_S 300
 
 static const struct ash_state_dir mdm_dir = {.path = MDM_DIR, .flag = ""};
@@ -30,24 +30,14 @@ static const char *backup_path(const struct cli_args *a)
 
 /* ---------------------------------------------------------------- checks */
 
-static bool is_member(void)
-{
-	char text[IDENTITY_BYTES];
-	const char *id = ash_state_read(&mdm_dir, "identity", text, sizeof(text)).code
-				 ? NULL
-				 : strstr(text, "\nid = ");
-
-	return id && strtoull(id + strlen("\nid = "), NULL, 10);
-}
-
 static struct ash_error check_server(char ret_address[CLI_RESTORE_ADDRESS_TEXT])
 {
+	ash_auto_free char *plan = server_setting("mdm", SERVER_PLAN_VARIABLE);
 	char ip[SERVER_HOST_TEXT], host[SERVER_HOST_TEXT];
 
 	if (geteuid())
 		return ash_error_make(ASH_E_DENIED, "run this command as root");
-	if (!server_settings_have("mdm", SERVER_PLAN_VARIABLE) ||
-	    !server_setting_copy("agent", "ASHLAR_SERVER_ADDRESS", ip, sizeof(ip)) ||
+	if (!plan || !server_setting_copy("agent", "ASHLAR_SERVER_ADDRESS", ip, sizeof(ip)) ||
 	    !server_host_text(ip, host))
 		return ash_error_make(
 			ASH_E_STATE,
@@ -63,7 +53,7 @@ static struct ash_error check_no_survivor(const struct cli_args *a)
 	const struct ash_state_dir agent_dir = {.path = SERVER_AGENT_DIR, .flag = ""};
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Query query = PB__QUERY__INIT;
-	char members[IDENTITY_BYTES], *rest = members;
+	char members[MEMBERS_BYTES], *rest = members;
 
 	if (ash_state_read(&agent_dir, SERVER_MEMBERS_FILE, members, sizeof(members)).code)
 		rest = mdms;
@@ -97,7 +87,7 @@ static struct ash_error check_mdms_are_lost(const struct cli_args *a)
 			ASH_E_STATE,
 			"cluster \"%s\" has an MDM leader, and needs no restore; see `ashlar status`",
 			reply->query->map->system->name);
-	if (is_member())
+	if (server_mdm_identity().id)
 		return ash_error_make(
 			ASH_E_EXISTS,
 			"this server's MDM still has its state; start the other MDMs, or see `ashlar mdm recover --help`. If that state is damaged or outdated, stop ashlar-mdm, and move the contents of " MDM_DIR
@@ -153,10 +143,9 @@ static struct ash_error check_backup(const struct cli_args *a)
 /* The helper writes a manager's settings, as long as the MDM has no credentials. */
 static struct ash_error stop_as_manager(void)
 {
-	ash_auto_free char *plan = server_setting("mdm", SERVER_PLAN_VARIABLE);
 	struct ash_error err = server_make_state_dir("mdm", server_account(ASH_AGENT_ROLE(MDM)));
 
-	if (!ash_failed(&err) && plan && strstr(plan, "tie-breaker"))
+	if (!ash_failed(&err) && server_has_flag(ASH_AGENT_ROLE(MDM), "--tie-breaker"))
 		err = server_helper_call("enable mdm", NULL, NULL);
 	return ash_failed(&err) ? err
 				: SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "stop", MDM_UNIT);

@@ -55,23 +55,17 @@ static struct ash_error check_member(const struct cli_args *a, Pb__AgentRole rol
 	return err;
 }
 
-/* Whether the file with the daemon's identity contains @text. */
-static bool identity_has(Pb__AgentRole role, const char *text)
+/* Whether the file with the daemon's identity names @uuid. */
+static bool identity_has_uuid(Pb__AgentRole role, const ProtobufCBinaryData *uuid)
 {
 	bool is_sds = role == ASH_AGENT_ROLE(SDS);
 	const struct ash_state_dir dir = {
 		.path = is_sds ? SERVER_STATE_ROOT "/sds" : SERVER_STATE_ROOT "/mdm", .flag = ""};
-	char all[IDENTITY_BYTES];
+	char all[IDENTITY_BYTES], text[ASH_UUID_TEXT];
 
-	return !ash_state_read(&dir, is_sds ? "uuid" : "identity", all, sizeof(all)).code &&
-	       strstr(all, text);
-}
-
-static bool identity_has_uuid(Pb__AgentRole role, const ProtobufCBinaryData *uuid)
-{
-	char text[ASH_UUID_TEXT];
-
-	return uuid->len == 16 && identity_has(role, ash_uuid_format(uuid->data, text));
+	return uuid->len == 16 &&
+	       !ash_state_read(&dir, is_sds ? "uuid" : "identity", all, sizeof(all)).code &&
+	       strstr(all, ash_uuid_format(uuid->data, text));
 }
 
 /* The last map that this server's SDS has received, or NULL. */
@@ -129,25 +123,21 @@ static bool is_own_system(Pb__AgentRole role, const ProtobufCBinaryData *uuid)
 /* As check_member(), for a daemon that could not ask because of @doubt. */
 static struct ash_error check_listed(const Pb__Map *map, Pb__AgentRole role, struct ash_error doubt)
 {
-	char line[40];
-
 	for (size_t i = 0; role == ASH_AGENT_ROLE(SDS) && i < map->n_sdss; i++)
 		if (identity_has_uuid(role, &map->sdss[i]->uuid))
 			return ash_error_ok();
 	if (!map->system || !is_own_system(role, &map->system->uuid))
 		return doubt;
-	for (size_t i = 0; role == ASH_AGENT_ROLE(MDM) && i < map->n_mdms; i++) {
-		snprintf(line, sizeof(line), "\nid = %llu\n", (unsigned long long)map->mdms[i]->id);
-		if (identity_has(role, line))
+	for (size_t i = 0; role == ASH_AGENT_ROLE(MDM) && i < map->n_mdms; i++)
+		if (map->mdms[i]->id == server_mdm_identity().id)
 			return ash_error_ok();
-	}
 	return ash_error_make(ASH_E_NOT_FOUND, "it was removed");
 }
 
 /* The removal of an MDM rotates the CA, and the rotation leaves out only daemons that are gone. */
 static bool has_left_with_mdm(Pb__AgentRole role, const struct ash_error *doubt)
 {
-	return identity_has(ASH_AGENT_ROLE(MDM), "\nremoved = yes") &&
+	return server_mdm_identity().removed &&
 	       (role == ASH_AGENT_ROLE(MDM) || doubt->cause == ASH_CAUSE_UNTRUSTED_MDM);
 }
 

@@ -13,16 +13,13 @@
 #include <unistd.h>
 
 #include "common/base/clean.h"
-#include "common/base/conf.h"
+#include "common/base/mdm_identity.h"
 #include "common/base/size.h"
 #include "common/base/uuid.h"
 #include "common/io/host/state_file.h"
 
 #define LOCK_WAIT_MS 3000u
 #define DIR_MODE 0750u
-
-static const char *const known[] = {"uuid", "id",      "system", "system-name", "member", "has-log",
-				    "self", "removed", "other",	 "lease",	NULL};
 
 static struct ash_state_dir state_of(const char *dir)
 {
@@ -119,7 +116,7 @@ struct ash_error mdm_identity_open(struct mdm_identity *who, const char *state_d
 	if (ash_failed(&err))
 		return err;
 	snprintf(path, sizeof(path), "%s/identity", state_dir);
-	err = ash_conf_load(&conf, path, known);
+	err = ash_mdm_identity_load(&conf, path);
 	if (err.code == ASH_E_USAGE || (!ash_failed(&err) && !parse(who, &conf)))
 		err = ash_error_make(ASH_E_STATE,
 				     "%s is damaged; restore it from a backup, or empty the "

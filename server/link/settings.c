@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 #include "common/base/clean.h"
+#include "common/base/mdm_identity.h"
 #include "common/io/host/env_file.h"
 #include "common/io/host/file.h"
 #include "server/link/link.h"
@@ -175,6 +176,30 @@ bool server_has_state(Pb__AgentRole role, const char *file)
 
 	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/%s", server_state_name(role), file);
 	return !lstat(path, &st);
+}
+
+bool server_has_flag(Pb__AgentRole role, const char *flag)
+{
+	ash_auto_free char *flags =
+		server_setting(server_settings_name(role), server_flags_variable(role));
+	char *rest = flags;
+
+	for (const char *word; (word = strsep(&rest, " \t"));)
+		if (!strcmp(word, flag))
+			return true;
+	return false;
+}
+
+struct server_mdm_identity server_mdm_identity(void)
+{
+	struct server_mdm_identity who = {0};
+	struct ash_conf conf = {0};
+
+	ash_mdm_identity_load(&conf, SERVER_STATE_ROOT "/mdm/identity");
+	who.id = strtoull(ash_conf_get(&conf, "id", "0"), NULL, 10);
+	ash_conf_switch(&conf, "removed", &who.removed);
+	ash_conf_done(&conf);
+	return who;
 }
 
 struct ash_credentials *server_daemon_credentials(Pb__AgentRole role)

@@ -40,6 +40,17 @@ const char *server_state_name(Pb__AgentRole role);
 /* The variable with that daemon's flags; NULL if the helper gives it none. */
 const char *server_flags_variable(Pb__AgentRole role);
 bool server_has_state(Pb__AgentRole role, const char *file);
+/* Whether that daemon's flags include @flag. */
+bool server_has_flag(Pb__AgentRole role, const char *flag);
+
+/* @id: 0 unless it has become a member. */
+struct server_mdm_identity {
+	uint64_t id;
+	bool removed;
+};
+
+/* Of this server's MDM, as far as its file can be read. */
+struct server_mdm_identity server_mdm_identity(void);
 /* The credentials of that daemon, or NULL unless it has enrolled. */
 struct ash_credentials *server_daemon_credentials(Pb__AgentRole role);
 bool server_credentials_trust(const struct ash_credentials *c, const char *ca_fingerprint);

@@ -4,9 +4,13 @@
 
 #include <stdlib.h>
 
+#include "cli/server/agents.h"
+#include "common/base/failover.h"
 #include "common/base/role.h"
 #include "common/mgmt/enrol.h"
 #include "common/tls/cert.h"
+
+#define ENFORCE_WAIT_S 300
 
 const char *cli_security_mode_name(Pb__SecurityMode mode)
 {
@@ -210,8 +214,26 @@ static int enable(const struct cli_args *a)
 	return cli_security_report(a, cli_security_enable(a), false);
 }
 
+/* Also false without an answer, which the change then reports. */
+static bool has_blockers(const struct cli_args *a)
+{
+	struct ash_error err;
+	cli_auto_reply Pb__Reply *reply = cli_security_status(a, &err);
+
+	return reply && reply->security->n_blockers &&
+	       reply->security->mode == PB__SECURITY_MODE__SECURITY_PERMISSIVE;
+}
+
 static int enforce(const struct cli_args *a)
 {
+	struct cli_args step = cli_step(a, ENFORCE_WAIT_S);
+
+	if (cli_given(a, "wait")) {
+		while (has_blockers(&step) && cli_pause(&step))
+			continue;
+		step = cli_step(a, a->timeout_ms / 1000);
+		a = &step;
+	}
 	return cli_security_report(
 		a, set_mode(a, PB__SECURITY_MODE__SECURITY_ENFORCED, cli_given(a, "force")), false);
 }
@@ -256,14 +278,20 @@ static struct ash_error start_rotation(const struct cli_args *a, Pb__SecurityCha
 static int rotate(const struct cli_args *a)
 {
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
+	struct cli_args step = *a;
 	struct ash_error err;
 
 	change.op = PB__SECURITY_OP__SECURITY_ROTATE;
 	change.force = cli_given(a, "force");
-	err = start_rotation(a, &change);
+	/* A new leader drops no holder that may still be looking for it. */
+	if (change.force && !a->timeout_given) {
+		step.timeout_ms += ASH_FAILOVER_MS;
+		step.deadline_ms += ASH_FAILOVER_MS;
+	}
+	err = start_rotation(&step, &change);
 	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
-		err = cli_security_wait(a, CLI_PENDING_OTHER);
-	return cli_security_report(a, err, false);
+		err = cli_security_wait(&step, CLI_PENDING_OTHER);
+	return cli_security_report(&step, err, false);
 }
 
 static int revoke_holder(const struct cli_args *a)
@@ -296,6 +324,9 @@ static const struct cli_opt enable_opts[] = {
 
 static const struct cli_opt enforce_opts[] = {
 	{CLI_FORCE("even if that locks out nodes or callers")},
+	{.name = "wait",
+	 .type = CLI_FLAG,
+	 .help = "first wait until it locks out nobody, for 5 minutes or --timeout"},
 	{0},
 };
 

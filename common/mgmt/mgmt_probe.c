@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/failover.h"
 #include "common/base/gate.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
@@ -13,9 +14,9 @@
 #include "common/mgmt/mgmt_int.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
-#define ATTEMPT_S 2.0
+#define ATTEMPT_S (ASH_FAILOVER_ATTEMPT_MS / 1000.)
 #define FIRST_DELAY_S 0.05
-#define DELAY_MAX_S 2.0
+#define DELAY_MAX_S (ASH_FAILOVER_BACK_OFF_MS / 1000.)
 /* Followers elect within a second: until then they are asked often. */
 #define ELECTION_DELAY_MAX_S 0.2
 #define ELECTION_ATTEMPTS 12

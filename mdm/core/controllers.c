@@ -60,6 +60,7 @@
 	X(operations) \
 	X(outage) \
 	X(device_identity) \
+	X(presence) \
 	X(security) \
 	X(media) \
 	X(latency) \

@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/outage.h"
+#include "mdm/core/control/security/presence.h"
 #include "mdm/core/controllers.h"
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/agents/svc_agent.h"
@@ -215,6 +216,7 @@ void mdm_session_free(struct mdm_session *s)
 	if (!s)
 		return;
 	if (s->svc) {
+		presence_note_departure(s);
 		ash_list_remove(&s->node);
 		ash_list_remove(&s->push_node);
 		ash_list_each(it, &s->svc->calls) {

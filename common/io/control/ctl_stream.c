@@ -12,6 +12,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/crc.h"
+#include "common/base/failover.h"
 #include "common/base/list.h"
 #include "common/io/host/sock.h"
 #include "common/tls/tls.h"
@@ -20,7 +21,6 @@
 #define READ_MAX 262144u
 #define PART_BYTES ((size_t)16 << 20)
 #define TX_VECS 32
-#define USER_TIMEOUT_MS 10000
 #define PATIENCE_S 10.
 
 struct ash_ctl_chunk {
@@ -52,7 +52,7 @@ void ash_ctl_stream_init(struct ash_ctl_stream *s, struct ev_loop *loop, int fd,
 	s->rx_max = ASH_FRAME_MAX_BYTES;
 	s->queue_max = ASH_CTL_QUEUE_BYTES;
 	s->tx_end = &s->tx;
-	ash_sock_tune(fd, USER_TIMEOUT_MS);
+	ash_sock_tune(fd, ASH_FAILOVER_DEAD_PEER_MS);
 	ev_io_init(&s->rd, on_readable, fd, EV_READ);
 	ev_io_init(&s->wr, on_writable, fd, EV_WRITE);
 	s->patience = PATIENCE_S;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/security/presence.h"
 
 #define ABSENT_MS (4 * AGENT_POLL_MS)
 #define DOWN_MS 90000 /* longer than an inspection with a disk that hangs */
@@ -224,15 +225,6 @@ static void finish(struct agent_link *link, struct order *o, Pb__AgentResult *re
 	o->deadline_ns = now + RESULT_KEPT_MS * SVC_MS;
 }
 
-bool agent_key_has_session(const struct mdm_service *svc, const Pb__Credential *c)
-{
-	ash_list_each(it, &svc->sessions)
-		if (!memcmp(ash_container_of(it, struct mdm_session, node)->identity.key,
-			    c->key.data, ASH_KEY_BYTES))
-			return true;
-	return false;
-}
-
 /* Some ran at its last report, and none has a session. Keepalives end those of a dead host. */
 static bool has_lost_clients(struct mdm_service *svc, const Pb__Agent *agent,
 			     const Pb__Inventory *inventory)
@@ -245,7 +237,7 @@ static bool has_lost_clients(struct mdm_service *svc, const Pb__Agent *agent,
 
 		if (!c || c->revoked)
 			continue;
-		if (agent_key_has_session(svc, c))
+		if (presence_is_connected(svc, c))
 			return false;
 		ran |= s && s->running;
 	}

@@ -12,7 +12,6 @@
 
 /* After this timeout, the previous inventory of an agent is used. */
 #define AGENT_INSPECT_MS 8000
-#define HOLDER_RECONNECT_MS 5000 /* after which a running daemon has found a new leader */
 
 #define AGENT_VERB(name) PB__AGENT_VERB__VERB_##name
 #define AGENT_POLL_MS 5000 /* the leader holds a poll for so long */
@@ -81,8 +80,6 @@ const Pb__Inventory *agent_inventory(struct mdm_service *svc, const Pb__Agent *a
 bool agent_is_connected(struct mdm_service *svc, const Pb__Agent *agent);
 /* It has been silent for longer than any inspection takes. */
 bool agent_is_down(struct mdm_service *svc, const Pb__Agent *agent);
-/* Whether the holder of @c is connected to this leader. */
-bool agent_key_has_session(const struct mdm_service *svc, const Pb__Credential *c);
 
 /* The cluster notices the loss of the other daemons by itself. */
 static inline bool agent_service_has_stopped(const Pb__AgentService *s)

@@ -8,6 +8,7 @@
 #include "common/base/plural.h"
 #include "mdm/core/control/agents/operation_int.h"
 #include "mdm/core/control/sealing/sealing.h"
+#include "mdm/core/control/security/presence.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/redundancy.h"
 #include "mdm/core/state/security/security.h"
@@ -320,15 +321,14 @@ static struct step_verdict revoke(const struct step_context *x)
 	if (!holder || holder->revoked)
 		return FINISHED;
 	/* A holder that ran when the operation began may merely be looking for a new leader. */
-	if ((x->step->force || agent_key_has_session(x->svc, holder)) &&
+	if ((x->step->force || presence_is_connected(x->svc, holder)) &&
 	    !leaves_with_server(x, holder))
 		return VERDICT(
 			MANUAL,
 			"it is still running; after stopping it, run `ashlar security revoke "
 			"--kind %s --name %s`",
 			ash_identity_kind_name(holder->kind), mdm_credential_name(x->st, holder));
-	if (!leaves_with_server(x, holder) &&
-	    svc_now(x->svc) < agents_of(x->svc)->since_ns + HOLDER_RECONNECT_MS * SVC_MS)
+	if (!leaves_with_server(x, holder) && presence_may_be_searching(x->svc, holder))
 		return VERDICT(WAIT, "it may be looking for the new MDM leader");
 	which.key = holder->key;
 	which.kind = holder->kind;

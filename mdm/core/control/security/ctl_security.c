@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "mdm/core/control/security/presence.h"
 #include "mdm/core/control/security/security.h"
 #include "mdm/core/state/agents/agents.h"
 #include "mdm/core/state/gate.h"
@@ -10,7 +11,7 @@
 /* Logged-in users are not tracked, so a running command needs time to renew. Those that renewed
  * last need time to finish their calls and reconnect before the old CA is retired. */
 #define PHASE_MIN_MS 2000
-/* A gateway polls every 5 s, possibly at a follower, and a client may be between two leaders. */
+/* A gateway polls every 5 s, possibly at a follower. */
 #define ABSENT_MS 8000
 
 struct svc_trust {
@@ -39,28 +40,21 @@ static void propose(struct mdm_service *svc, Pb__SecurityChange *change)
 	proposer_submit(svc, PROPOSER_SECURITY, &cmd, on_applied, NULL);
 }
 
-static bool is_connected(struct mdm_service *svc, const Pb__Credential *c)
+static bool phase_is_young(struct mdm_service *svc)
 {
-	ash_list_each(it, &svc->sessions) {
-		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
-
-		if (mdm_bytes_equal(&c->key,
-				    &(ProtobufCBinaryData){ASH_KEY_BYTES, s->identity.key}))
-			return true;
-	}
-	return false;
+	return security_of(svc)->epoch != mdm_security(svc->st)->epoch ||
+	       svc_now(svc) < security_of(svc)->epoch_ns + ABSENT_MS * SVC_MS;
 }
 
 /* Even a forced rotation must not lock out a holder that is running. */
 static bool may_be_running(struct mdm_service *svc, const Pb__Credential *c)
 {
 	const Pb__Sds *sds = c->kind == ASH_ID_SDS ? mdm_credential_object(svc->st, c) : NULL;
-	bool early = security_of(svc)->epoch != mdm_security(svc->st)->epoch ||
-		     svc_now(svc) < security_of(svc)->epoch_ns + ABSENT_MS * SVC_MS;
 
 	if (sds)
 		return sds->up;
-	return (early && c->kind != ASH_ID_SCRIPT) || is_connected(svc, c);
+	return (phase_is_young(svc) && c->kind != ASH_ID_SCRIPT) || presence_is_connected(svc, c) ||
+	       presence_may_be_searching(svc, c);
 }
 
 static bool is_awaited(struct mdm_service *svc, const Pb__Credential *c)
@@ -107,15 +101,30 @@ size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *stat
 			continue;
 		count++;
 		if (status)
-			mdm_security_note(&status->pending, &status->n_pending,
-					  "%s \"%s\" has not renewed its credentials%s",
-					  ash_identity_kind_name(c->kind),
-					  mdm_credential_name(svc->st, c),
-					  is_connected(svc, c) ? "; it is connected, so check its "
-								 "log or revoke it"
-							       : "");
+			mdm_security_note(
+				&status->pending, &status->n_pending,
+				"%s \"%s\" has not renewed its credentials%s",
+				ash_identity_kind_name(c->kind), mdm_credential_name(svc->st, c),
+				presence_is_connected(svc, c) ? "; it is connected, so check its "
+								"log or revoke it"
+							      : "");
 	}
 	return count;
+}
+
+bool ctl_security_awaits_absent_holder(struct mdm_service *svc)
+{
+	const Pb__Security *sec = mdm_security(svc->st);
+
+	if (sec->phase != PB__TRUST_PHASE__TRUST_ACCEPT || phase_is_young(svc))
+		return false;
+	for (size_t i = 0; i < sec->n_credentials; i++) {
+		const Pb__Credential *c = sec->credentials[i];
+
+		if (c->kind != ASH_ID_MDM && is_awaited(svc, c) && !may_be_running(svc, c))
+			return true;
+	}
+	return false;
 }
 
 static void warn_dropped(const struct mdm_state *st, Pb__QueryReply *q)

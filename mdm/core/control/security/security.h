@@ -9,6 +9,8 @@
 
 /* Counts the holders that the current phase waits for, and names them in @status unless NULL. */
 size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status);
+/* Whether a rotation is at a standstill until a holder returns, or an administrator acts. */
+bool ctl_security_awaits_absent_holder(struct mdm_service *svc);
 /* Records which CA the backup that was just taken depends on. Only the leader can. */
 void ctl_security_backed_up(struct mdm_service *svc);
 

@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/agents/server_health.h"
 #include "mdm/core/control/agents/servers.h"
+#include "mdm/core/control/security/security.h"
 #include "mdm/core/request/agents/svc_agent.h"
 #include "mdm/core/state/agents/operations.h"
 #include "mdm/core/state/members.h"
@@ -202,13 +203,16 @@ static bool is_stretched(const struct mdm_state *st)
 	return st->system->n_mdm_sites;
 }
 
+/* A rotation voids the tokens of new MDMs, but one that waits for an absent host may last for days.
+ */
 static bool is_settled(struct mdm_service *svc)
 {
 	struct mdm_peer peer[MEMBERS_PEERS_MAX];
 	size_t peers = svc->port->peers ? svc->port->peers(svc->port, peer, MEMBERS_PEERS_MAX) : 0;
 
 	return peers && !members_left(svc->st, peer, peers) &&
-	       mdm_security(svc->st)->phase == PB__TRUST_PHASE__TRUST_STABLE;
+	       (mdm_security(svc->st)->phase == PB__TRUST_PHASE__TRUST_STABLE ||
+		ctl_security_awaits_absent_holder(svc));
 }
 
 /* A new server may be meant to replace one that is down, and a held one may stop at any moment. */

@@ -3,12 +3,13 @@
 
 #include <sys/param.h>
 
+#include "common/base/failover.h"
 #include "mdm/core/apply/security/security.h"
 #include "mdm/core/control/agents/agents.h"
+#include "mdm/core/control/security/presence.h"
 #include "mdm/core/state/gate.h"
 
-#define ANSWER_MS 3000
-#define UNPROMPTED_MS 7000 /* a gateway or replication daemon sends a request every 5 s */
+#define ANSWER_MS 3000 /* to a prompt */
 #define HOLDERS_MAX (ASH_AGENT_ROLES + 1)
 
 /* @other_machine: known from the machine ids, whatever the addresses are. */
@@ -67,42 +68,61 @@ static bool is_rival(const struct holders *h, const struct mdm_session *s,
 	return false;
 }
 
+/* A client that knows no request for a report is made to connect again. */
 static void prompt_client(struct mdm_session *s)
 {
 	Pb__Push push = PB__PUSH__INIT;
 	Pb__Ping ping = PB__PING__INIT;
 
-	push.p_case = PB__PUSH__P_REPORT_IO;
-	push.report_io = &ping;
+	if (ash_gate_has(ASH_GATE_OF(s), ASH_GATE_DRILLS)) {
+		push.p_case = PB__PUSH__P_REPORT_IO;
+		push.report_io = &ping;
+	} else {
+		push.p_case = PB__PUSH__P_LEADER_ADDRESS;
+		push.leader_address = (char *)"";
+	}
 	s->svc->port->push(s->svc->port, s, &push);
+}
+
+/* These take no prompt, but send requests by themselves, to this leader or in search of one. */
+static bool polls(const struct mdm_session *s)
+{
+	return s->identity.kind == ASH_ID_GATEWAY || s->identity.kind == ASH_ID_SDR;
 }
 
 uint64_t holders_ask(const struct svc_call *call)
 {
-	const Pb__Credential *next = call->cmd->security->credential;
 	struct mdm_service *svc = call->svc;
-	const struct holders h = find(svc->st, next);
-	bool slow = next->kind == ASH_ID_GATEWAY || next->kind == ASH_ID_SDR;
-	uint64_t now = svc_now(svc),
-		 until_ns = agents_of(svc)->since_ns + HOLDER_RECONNECT_MS * SVC_MS;
-	bool connected = h.agent && h.other_machine && agent_is_connected(svc, h.agent);
+	const struct holders h = find(svc->st, call->cmd->security->credential);
+	uint64_t answer_ns = svc_now(svc) + ANSWER_MS * SVC_MS, until_ns = 0;
 
 	if (h.agent) {
-		agent_link(svc, h.agent)->prompted_ns = now;
+		agent_link(svc, h.agent)->prompted_ns = svc_now(svc);
 		agent_order_id(svc); /* makes the held polls look again */
 	}
+	if (h.count && h.other_machine && agent_is_connected(svc, h.agent))
+		until_ns = answer_ns;
 	ash_list_each(it, &svc->sessions) {
 		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
 
 		if (!is_rival(&h, s, call))
 			continue;
-		connected = true;
-		if (s->sdc && ash_gate_has(ASH_GATE_OF(s), ASH_GATE_DRILLS))
+		until_ns = MAX(until_ns,
+			       polls(s) ? s->heard_ns + ASH_FAILOVER_MS * SVC_MS : answer_ns);
+		if (s->sdc)
 			prompt_client(s);
 	}
-	if (connected)
-		until_ns = MAX(until_ns, now + (slow ? UNPROMPTED_MS : ANSWER_MS) * SVC_MS);
-	return h.count && until_ns > now ? until_ns : 0;
+	return until_ns;
+}
+
+bool holders_may_be_searching(const struct svc_call *call)
+{
+	const struct holders h = find(call->svc->st, call->cmd->security->credential);
+
+	for (size_t i = 0; i < h.count; i++)
+		if (presence_may_be_searching(call->svc, h.of[i]))
+			return true;
+	return false;
 }
 
 struct ash_error holders_check(const struct svc_call *call)

@@ -9,12 +9,14 @@
 #include "mdm/core/request/request.h"
 
 /*
- * For both, call->cmd is the enrolment.
+ * For all, call->cmd is the enrolment.
  *
  * Prompts those that it would displace to send a request. Return: until when to wait for them; 0 if
- * there is nobody to wait for.
+ * none is connected.
  */
 uint64_t holders_ask(const struct svc_call *call);
+/* Whether one of them could not be asked, because it has yet to find this leader. */
+bool holders_may_be_searching(const struct svc_call *call);
 /* ASH_E_DENIED if one of them has sent a request from another machine since call->asked_ns. */
 struct ash_error holders_check(const struct svc_call *call);
 

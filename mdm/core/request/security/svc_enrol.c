@@ -158,9 +158,10 @@ static void listen_for_holders(struct svc_call *call)
 	refuse_for_holder(call);
 }
 
+/* Runs on every tick after the deadline, until it has decided. */
 static void end_listening(struct svc_call *call)
 {
-	if (!refuse_for_holder(call))
+	if (!refuse_for_holder(call) && !holders_may_be_searching(call))
 		on_holders_silent(call);
 }
 
@@ -182,7 +183,7 @@ static void enrol(struct mdm_session *s, uint64_t id, Pb__Credential *c)
 	call->poll = listen_for_holders;
 	call->give_up = end_listening;
 	if (!call->deadline_ns)
-		on_holders_silent(call);
+		end_listening(call);
 }
 
 static void admit(struct mdm_session *s, uint64_t id, Pb__Credential *c)

@@ -44,7 +44,7 @@ const struct cli_opt cli_restore_opts[] = {
 	 .help = "an automatic backup from another server"},
 	{.name = "accept-outdated-backup",
 	 .type = CLI_FLAG,
-	 .help = "although it lacks changes of users, credentials or hosts"},
+	 .help = "although it lacks changes of users, credentials, hosts or settings"},
 	{.name = "address",
 	 .type = CLI_TEXT,
 	 .arg = "IP:PORT",
@@ -218,8 +218,7 @@ static int show_plan(const struct cli_args *a, const Pb__RestorePlan *plan)
 	for (size_t i = 0; i < plan->n_blockers; i++)
 		cli_line(a->out, "blocked: ", plan->blockers[i]);
 	if (plan->applied && is_automatic(a))
-		fputs("restored with 1 MDM; the agents add the others once the CA is rotated\n",
-		      a->out);
+		fputs("restored with 1 MDM; the agents add the others\n", a->out);
 	else if (plan->applied)
 		fprintf(a->out,
 			"restored with 1 MDM; set ASHLAR_MDM=%s and add more with `ashlar mdm switch`\n",

@@ -8,13 +8,15 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from lib.access import Connection, Shell, request
+from lib.access import Connection, Shell, messages, request
 from lib.cluster import DevCluster
+from lib.wait import wait_until
 
 POLL, JOIN, CLAIM, TOKEN, RELAY = range(5)
 SDS, MDM, GATEWAY = 1, 2, 3
 INSPECT, ENABLE, RESTART, STAGE, INSTALL, BUNDLE, FETCH, WIPE = range(8)
 SDS_KIND, SERVER_KIND = 2, 9
+BACKUP_PREFIX_BYTES = 40
 
 
 def new_key(file: pathlib.Path) -> bytes:
@@ -57,6 +59,19 @@ class Server:
         connection = Connection(self.cluster, str(self.file))
         connection.send(request(id=2, agent={"op": POLL, "inventory": {"disks": disks}, **fields}))
         connection.call(ping={})
+
+    def fetch_backup(self, held: Any, key_id: str = "") -> tuple[Any, bytes, Any]:
+        """The first offer of an MDM backup for that key, the file, and its contents."""
+        def attempt() -> tuple[Any, bytes, Any] | None:
+            offer, data = self.ask(op=POLL, inventory={}, backup={"header": held}).agent.backup_part, b""
+            while len(data) < offer.total:
+                part = self.ask(op="AGENT_MDM_BACKUP", backup_part={"id": offer.id, "offset": len(data)})
+                if part.error.code:  # it was superseded
+                    return None
+                data += part.agent.backup_part.data
+            file = messages()["pb.MdmBackupFile"].FromString(data[BACKUP_PREFIX_BYTES:])
+            return (offer, data, file) if data and file.header.key_id == key_id else None
+        return wait_until("an offer", 60, attempt)
 
 
 class StandIn(Server):

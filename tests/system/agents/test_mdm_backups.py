@@ -1,27 +1,20 @@
 # SPDX-License-Identifier: MIT
 """What the leader hands to the agents. tests/system/manual/test_runbooks.py restores it with real ones."""
+import concurrent.futures
 import pathlib
+import re
 import socket
+import uuid
 
 import pytest
 
 from lib.access import SECURE, Shell, create_user, messages, new_session
-from lib.agents import POLL, Server
+from lib.agents import Server
 from lib.client_agents import Client, enrol
 from lib.gateway import Api
 from lib.wait import wait_until
 
-FETCH, PREFIX_BYTES, SCRIPT_KIND = "AGENT_MDM_BACKUP", 40, 5
-
-
-def fetch(server, held, key_id=""):
-    """The first offer of a backup for that key, the file, and its contents."""
-    def attempt():
-        part = server.ask(op=POLL, inventory={}, backup={"header": held}).agent.backup_part
-        data = server.ask(op=FETCH, backup_part={"id": part.id}).agent.backup_part.data  # empty if it was superseded
-        file = messages()["pb.MdmBackupFile"].FromString(data[PREFIX_BYTES:])
-        return data and file.header.key_id == key_id and (part, data, file)
-    return wait_until("an offer", 60, attempt)
+FETCH, SCRIPT_KIND = "AGENT_MDM_BACKUP", 5
 
 
 def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
@@ -30,7 +23,7 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     api = Api(c)
     server, pending = Server(c, "keeper", adopted=True), Server(c, "pending")
     server.accept()
-    _, _, first = fetch(server, {})
+    _, _, first = server.fetch_backup({})
     assert not first.encrypted_trailer and not c.status()["reasons"]
     assert "ashlar mdm recovery-key FILE" in Shell(c)("status")
     for other in (pending, Client(c, "hv1", role="HOST_NONE")):
@@ -41,7 +34,7 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     made = c.ashlar("mdm", "recovery-key", key, "--timeout", "1")
     Shell(c)("mdm", "recovery-key", wrong, fails=f"has the recovery key {made['recovery_key_id']}")
     assert not wrong.exists() and key.stat().st_mode & 0o777 == 0o600
-    offer, data, second = fetch(server, first.header, made["recovery_key_id"])
+    offer, data, second = server.fetch_backup(first.header, made["recovery_key_id"])
     assert offer.descends and second.header.stamp != first.header.stamp
     assert "recovery-key" not in Shell(c)("status")
 
@@ -54,7 +47,7 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     # An agent that has been in a copy of the cluster keeps what it has.
     create_user(c, "carol", "Monitor")
     second.header.stamp += 2
-    offer, data, third = fetch(server, second.header, made["recovery_key_id"])
+    offer, data, third = server.fetch_backup(second.header, made["recovery_key_id"])
     assert not offer.descends
     server.report(backup={"header": third.header})
     assert c.status()["mdm_backup"]["server_count"] == 1 and c.messages("RECOVERY_KEY_SET")
@@ -65,6 +58,32 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
     importing = "--state-dir", tmp_path / "state", "--import-backup", tmp_path / "backup"
     assert "give --recovery-key or --new-ca" in c.run(*importing, program="ashlar-mdm").stderr
     assert "imported map version" in c.run(*importing, "--recovery-key", key, program="ashlar-mdm").stdout
+
+
+def test_status_asks_for_the_first_backup(make_cluster, tmp_path):
+    c = make_cluster("--mdm", "1", "--pgs", "32")
+    advice = re.search("never been backed up; run `ashlar (.*?)`", c.run("status").stdout)[1]
+    assert c.status()["health"] == "ok" and "backed up" not in str(c.status())
+    c.ashlar(*advice.replace("FILE", str(tmp_path / "first")).split())
+    assert "backed up" not in c.run("status").stdout and "mdm_backup" not in c.status()
+
+
+@pytest.mark.ci
+def test_enforcement_waits_for_a_client(make_cluster, tmp_path):
+    """As the manual's restore without a backup does."""
+    c, guid = make_cluster(*SECURE, "--mdm", "1", "--pgs", "32"), uuid.uuid4()
+    c.ashlar("security", "relax")
+    c.ashlar("sdc", "add", "late", "--guid", str(guid))
+    c.ashlar("volume", "create", "v", "--size", "8MiB")
+    c.ashlar("volume", "map", "v", "late")
+    Shell(c)("security", "enforce", "--wait", "--timeout", "2", fails='sdc "late" has mapped volumes')
+    token = c.ashlar("token", "create", "--kind", "sdc", "--name", "late")["token"]
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(c.ashlar, "security", "enforce", "--wait")
+        assert not concurrent.futures.wait([waiting], timeout=1).done
+        Shell(c)("security", "join", "--token-file", "-", "--state-dir", tmp_path / "late", "--guid", str(guid),
+                 stdin=token)
+        assert waiting.result()["mode"] == "enforced"
 
 
 def stamp_of(c, file):
@@ -83,7 +102,7 @@ def test_scripts_are_secret_and_forwarding_outdates_no_backup(make_cluster, tmp_
     with socket.socket(type=socket.SOCK_DGRAM) as sink:
         sink.bind(("127.0.0.1", 0))
         c.ashlar("syslog", "add", f"127.0.0.1:{sink.getsockname()[1]}", "--protocol", "udp")
-        _, _, first = fetch(server, {})
+        _, _, first = server.fetch_backup({})
         public = messages()["pb.SnapshotTrailer"].FromString(first.public_trailer).secrets.security.credentials
         assert "keeper" in [each.name for each in public]
         assert not [each for each in public if each.name == "nightly" or each.role or each.token_hash]

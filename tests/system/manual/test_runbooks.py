@@ -220,6 +220,21 @@ def test_a_restore_on_the_tie_breaker_from_an_outdated_backup(m):
     assert_whole(m)
 
 
+def test_a_host_that_is_off_does_not_delay_the_quorum(m):
+    m.follow("Backing up the MDM state")
+    wait_for_backups(m)
+    m.run(CLIENT, "systemctl stop ashlar-agent ashlar-export-auth ashlar-nbd@v1")
+    m.destroy_mdms(2, 3)
+    m.run(1, "systemctl stop ashlar-mdm && sed -i 's/ = /=/' /var/lib/ashlar/mdm/identity")
+    assert "this server's MDM still has its state" in refusal(m, 1, f"{RESTORE} --apply")
+    m.destroy_mdms(1)
+    assert '"hv1' in refusal(m, 1, f"{RESTORE} --apply --timeout 25")
+    wait_until("the quorum", 90, lambda: [row["reachable"] for row in shown(m, 1, "mdm list")["mdms"]] == [True] * 3)
+    assert "has not renewed" in m.run(1, "ashlar security status")
+    m.run(CLIENT, "systemctl start ashlar-agent ashlar-export-auth")
+    assert_whole(m)
+
+
 def test_a_restore_without_the_recovery_key(m):
     wait_for_backups(m)
     m.destroy_mdms(1, 2, 3)

@@ -53,6 +53,9 @@ ashlar_unit_test(test_mdm_servers SOURCES test_servers.c server_desk.c moves.c d
 ashlar_unit_test(test_mdm_operations SOURCES test_operations.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_server_upkeep SOURCES test_server_upkeep.c server_desk.c moves.c desk.c cmd.c
   LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_holders SOURCES test_holders.c desk.c cmd.c LIBS ashlar_mdm_core ashlar_tls)
+ashlar_unit_test(test_mdm_state_backups SOURCES test_state_backups.c server_desk.c moves.c desk.c cmd.c
+  LIBS ashlar_mdm_core ashlar_mdm_backup)
 ashlar_unit_test(test_mdm_shutdown SOURCES test_shutdown.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_leader_site SOURCES test_leader_site.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_clock SOURCES test_clock.c desk.c cmd.c LIBS ashlar_mdm_core)

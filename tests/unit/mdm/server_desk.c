@@ -3,6 +3,10 @@
 
 #include <errno.h>
 
+#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/state/agents/agents.h"
+#include "mdm/core/state/security/security.h"
+
 #define STEP_MS 50
 
 struct rack rack;
@@ -175,6 +179,48 @@ static void send_target_heartbeats(void)
 	for (unsigned i = 0; i < HOSTS && !rack.d.hold; i++)
 		if (rack.targets[i])
 			desk_ask(rack.targets[i], &req);
+}
+
+/* ---------------------------------------------------------------- agents */
+
+void rack_enrol(uint8_t key[ASH_KEY_BYTES], enum ash_identity_kind kind, unsigned host,
+		const char *name)
+{
+	Pb__Credential c = PB__CREDENTIAL__INIT;
+
+	memset(key, 0, ASH_KEY_BYTES);
+	key[0] = (uint8_t)kind;
+	key[1] = (uint8_t)host;
+	key[2] = (uint8_t)(host >> 8);
+	c.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
+	c.kind = kind;
+	c.name = (char *)name;
+	if (!rack.d.c.st->secrets->security)
+		rack.d.c.st->secrets->security = ash_pb_clone(mdm_security(rack.d.c.st));
+	MDM_LIST_ADD(rack.d.c.st->secrets->security, credentials, &c);
+}
+
+void rack_add_agent(unsigned host)
+{
+	Pb__AgentDaemon sds = PB__AGENT_DAEMON__INIT;
+	Pb__Agent a = PB__AGENT__INIT, *agent;
+	uint8_t key[ASH_KEY_BYTES];
+	char name[8];
+
+	snprintf(name, sizeof(name), "host%u", host + 1);
+	rack_enrol(key, ASH_ID_SERVER, host, name);
+	a.key = sds.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
+	a.name = name;
+	a.address = (char *)"127.0.0.9";
+	a.accepted = a.adopted = true;
+	if (!rack.d.c.st->secrets->agents)
+		rack.d.c.st->secrets->agents = ash_pb_clone(mdm_agents(rack.d.c.st));
+	agent = MDM_LIST_ADD(rack.d.c.st->secrets->agents, agents, &a);
+	snprintf(name, sizeof(name), "sds%u", host + 1);
+	rack_enrol(key, ASH_ID_SDS, host, name);
+	sds.role = ASH_AGENT_ROLE(SDS);
+	sds.name = name;
+	MDM_LIST_ADD(agent, daemons, &sds);
 }
 
 /* ---------------------------------------------------------------- the SDSs */

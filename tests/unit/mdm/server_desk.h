@@ -44,6 +44,10 @@ uint64_t rack_start_target(unsigned host);
 void rack_report(struct desk_client *c, unsigned host);
 /* The leader becomes the MDM of @host, whose id it must already have. */
 void rack_report_mdm(unsigned host);
+/* These two edit the state directly. The first returns the credential's key in @key. */
+void rack_enrol(uint8_t key[ASH_KEY_BYTES], enum ash_identity_kind kind, unsigned host,
+		const char *name);
+void rack_add_agent(unsigned host);
 void rack_kill(unsigned host);
 void rack_change_leader(void);
 /* SDSs format their new disks, and build replicas. */

@@ -34,46 +34,6 @@ static char history[200]; /* of restarts, such as "2s" for the SDS of host2 */
 
 /* ---------------------------------------------------------------- agents */
 
-static void enrol(uint8_t key[ASH_KEY_BYTES], enum ash_identity_kind kind, unsigned host,
-		  const char *name)
-{
-	Pb__Credential c = PB__CREDENTIAL__INIT;
-
-	memset(key, 0, ASH_KEY_BYTES);
-	key[0] = (uint8_t)kind;
-	key[1] = (uint8_t)host;
-	key[2] = (uint8_t)(host >> 8);
-	c.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
-	c.kind = kind;
-	c.name = (char *)name;
-	if (!ST->secrets->security)
-		ST->secrets->security = ash_pb_clone(mdm_security(ST));
-	MDM_LIST_ADD(ST->secrets->security, credentials, &c);
-}
-
-static void add_agent(unsigned host)
-{
-	Pb__AgentDaemon sds = PB__AGENT_DAEMON__INIT;
-	Pb__Agent a = PB__AGENT__INIT, *agent;
-	uint8_t key[ASH_KEY_BYTES];
-	char name[8];
-
-	snprintf(hosts[host].name, sizeof(hosts[host].name), "host%u", host + 1);
-	enrol(key, ASH_ID_SERVER, host, hosts[host].name);
-	a.key = sds.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
-	a.name = hosts[host].name;
-	a.address = (char *)"127.0.0.9";
-	a.accepted = a.adopted = true;
-	if (!ST->secrets->agents)
-		ST->secrets->agents = ash_pb_clone(mdm_agents(ST));
-	agent = MDM_LIST_ADD(ST->secrets->agents, agents, &a);
-	snprintf(name, sizeof(name), "sds%u", host + 1);
-	enrol(key, ASH_ID_SDS, host, name);
-	sds.role = ROLE(SDS);
-	sds.name = name;
-	MDM_LIST_ADD(agent, daemons, &sds);
-}
-
 static void report_to_leader(unsigned host, const Pb__Agent *agent, Pb__AgentResult *result)
 {
 	Pb__AgentService service[SERVICES], *list[SERVICES];
@@ -173,8 +133,10 @@ static void open_hosts(unsigned count)
 	rack_open(count);
 	memset(hosts, 0, sizeof(hosts));
 	*history = '\0';
-	for (unsigned i = 0; i < count; i++)
-		add_agent(i);
+	for (unsigned i = 0; i < count; i++) {
+		snprintf(hosts[i].name, sizeof(hosts[i].name), "host%u", i + 1);
+		rack_add_agent(i);
+	}
 	rack.each_step = play_agents;
 	rack_pass(STEP_MS);
 }
@@ -529,7 +491,7 @@ static void clients_beyond_the_step_limit_are_left_to_a_repetition(void **state)
 	a.accepted = a.client = true;
 	for (unsigned i = 0; i < 1400; i++) {
 		snprintf(name, sizeof(name), "hv%u", i);
-		enrol(key, ASH_ID_CLIENT, i, name);
+		rack_enrol(key, ASH_ID_CLIENT, i, name);
 		MDM_LIST_ADD(ST->secrets->agents, agents, &a);
 		report_client(i, "0.5.0-1");
 	}
@@ -632,7 +594,7 @@ static void status_says_how_to_drop_an_mdm_that_is_no_member(void **state)
 
 	open_hosts(4);
 	make_eligible("host4");
-	enrol(key, ASH_ID_MDM, 3, "host4");
+	rack_enrol(key, ASH_ID_MDM, 3, "host4");
 	mdm.role = ROLE(MDM);
 	mdm.name = (char *)"host4";
 	mdm.key = (ProtobufCBinaryData){sizeof(key), key};

@@ -12,29 +12,46 @@ static Pb__MdmBackups *records(struct mdm_state *st)
 	return st->secrets->mdm_backups;
 }
 
+/* Only a cluster's first stamp may lack a digest. It then stands for a backup by hand. */
 static struct ash_error stamp_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdBackupStamp *c = body;
 
-	return c->stamp && c->digest.len == ASH_DIGEST_BYTES
+	return c->stamp && (c->digest.len == ASH_DIGEST_BYTES ||
+			    (!c->digest.len && !st->system->backup_stamp))
 		       ? ash_error_ok()
 		       : ash_error_make(ASH_E_INVALID, "the stamp of the backup is malformed");
+}
+
+static void remember(Pb__MdmBackups *all, uint64_t stamp)
+{
+	if (all->n_stamps >= MDM_BACKUP_STAMPS_MAX)
+		memmove(all->stamps, all->stamps + 1, --all->n_stamps * sizeof(*all->stamps));
+	all->stamps = ash_xrealloc(all->stamps, (all->n_stamps + 1) * sizeof(*all->stamps));
+	all->stamps[all->n_stamps++] = stamp;
+}
+
+static void note_essentials(struct mdm_state *st, const Pb__CmdBackupStamp *c)
+{
+	Pb__MdmBackups *all = records(st);
+
+	if (!all->n_stamps)
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "MDM_BACKUPS_STARTED", 0, st->system->name,
+			  "the servers' agents now keep a backup of the MDM state");
+	if (!all->n_stamps && st->system->backup_stamp)
+		remember(all, st->system->backup_stamp);
+	remember(all, c->stamp);
+	mdm_set_bytes(&all->digest, c->digest.data, c->digest.len);
 }
 
 /* The stamp is part of the map, so the SDSs save it. */
 static void stamp_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdBackupStamp *c = body;
-	Pb__MdmBackups *all = records(st);
 
-	if (!all->n_stamps)
-		mdm_event(st, PB__SEVERITY__SEV_INFO, "MDM_BACKUPS_STARTED", 0, st->system->name,
-			  "the servers' agents now keep a backup of the MDM state");
-	if (all->n_stamps >= MDM_BACKUP_STAMPS_MAX)
-		memmove(all->stamps, all->stamps + 1, --all->n_stamps * sizeof(*all->stamps));
-	all->stamps = ash_xrealloc(all->stamps, (all->n_stamps + 1) * sizeof(*all->stamps));
-	all->stamps[all->n_stamps++] = st->system->backup_stamp = c->stamp;
-	mdm_set_bytes(&all->digest, c->digest.data, c->digest.len);
+	if (c->digest.len)
+		note_essentials(st, c);
+	st->system->backup_stamp = c->stamp;
 	st->system->version = st->making;
 	st->changed = true;
 }

@@ -12,6 +12,7 @@
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/restore/automatic.h"
+#include "mdm/core/state/security/security.h"
 
 #define LOOK_MS 1000
 #define REFRESH_MS 900000
@@ -34,7 +35,7 @@ struct svc_mdm_backups {
 
 CONTROLLER_STATE(mdm_backups, svc_mdm_backups)
 
-/* @keepers: agents that can keep a backup. @problem: of one of them, or NULL. */
+/* @keepers: connected agents that can keep a backup. @problem: of one of them, or NULL. */
 struct coverage {
 	unsigned keepers, current;
 	uint64_t taken_unix_ms;
@@ -47,15 +48,16 @@ static struct coverage survey(struct mdm_service *svc)
 	struct coverage c = {0};
 
 	mdm_recovery_key_id(svc->st, key_id);
-	ash_list_each(it, &agents_of(svc)->links) {
+	MDM_EACH_AGENT(svc->st, agent) {
 		const Pb__MdmBackupHeld *held =
-			ash_container_of(it, struct agent_link, node)->backup;
+			agent->client ? NULL : agent_link(svc, agent)->backup;
 
-		c.keepers += held != NULL;
-		if (held && *held->problem)
+		if (!held || !agent_is_connected(svc, agent))
+			continue;
+		c.keepers++;
+		if (*held->problem)
 			c.problem = held->problem;
-		if (!held || !held->header->id ||
-		    held->header->stamp != svc->st->system->backup_stamp ||
+		if (!held->header->id || held->header->stamp != svc->st->system->backup_stamp ||
 		    strcmp(held->header->key_id, key_id) != 0)
 			continue;
 		c.current++;
@@ -69,23 +71,40 @@ static uint64_t draw(struct mdm_service *svc)
 	return svc->port->rand64(svc->port) | 1;
 }
 
-/* True if the essentials have changed since the last stamp. */
-static bool propose_stamp(struct mdm_service *svc)
+static void propose_stamp(struct mdm_service *svc, ProtobufCBinaryData digest)
 {
-	ProtobufCBinaryData essentials = mdm_pack_essentials(svc->st);
 	Pb__CmdBackupStamp c = PB__CMD_BACKUP_STAMP__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
-	uint8_t digest[ASH_DIGEST_BYTES];
 
-	svc->port->sha256(essentials.data, essentials.len, digest);
-	free(essentials.data);
-	c.digest = (ProtobufCBinaryData){sizeof(digest), digest};
-	if (mdm_bytes_equal(&c.digest, &mdm_automatic_backups(svc->st)->digest))
-		return false;
+	c.digest = digest;
 	c.stamp = draw(svc);
 	cmd.c_case = PB__COMMAND__C_BACKUP_STAMP;
 	cmd.backup_stamp = &c;
 	proposer_submit(svc, PROPOSER_MDM_BACKUPS, &cmd, NULL, NULL);
+}
+
+/* True if the essentials have changed since the last stamp. */
+static bool stamp_changes(struct mdm_service *svc)
+{
+	ProtobufCBinaryData essentials = mdm_pack_essentials(svc->st);
+	uint8_t bytes[ASH_DIGEST_BYTES];
+	const ProtobufCBinaryData digest = {sizeof(bytes), bytes};
+
+	svc->port->sha256(essentials.data, essentials.len, bytes);
+	free(essentials.data);
+	if (mdm_bytes_equal(&digest, &mdm_automatic_backups(svc->st)->digest))
+		return false;
+	propose_stamp(svc, digest);
+	return true;
+}
+
+bool mdm_backups_stamp_first(struct mdm_service *svc)
+{
+	if (!svc_serves(svc) || svc->st->system->backup_stamp ||
+	    !mdm_gate_enabled(svc->st, ASH_GATE_OPERATORS))
+		return false;
+	if (proposer_is_ready(svc, PROPOSER_MDM_BACKUPS, svc_now(svc)))
+		propose_stamp(svc, (ProtobufCBinaryData){0});
 	return true;
 }
 
@@ -126,6 +145,8 @@ static void tick(struct mdm_service *svc, uint64_t now)
 	struct coverage c;
 	bool aged;
 
+	if (mdm_security(st)->backup_ca.len) /* it may have been taken before the upgrade */
+		mdm_backups_stamp_first(svc);
 	if (now < b->look_ns || !svc->port->pack_backup ||
 	    !mdm_gate_enabled(st, ASH_GATE_OPERATORS) ||
 	    !proposer_is_ready(svc, PROPOSER_MDM_BACKUPS, now))
@@ -137,7 +158,7 @@ static void tick(struct mdm_service *svc, uint64_t now)
 	aged = b->applied != st->applied && now >= b->taken_ns + REFRESH_MS * SVC_MS;
 	if (!c.keepers || (b->examined == st->applied && !aged))
 		return;
-	if (propose_stamp(svc)) {
+	if (stamp_changes(svc)) {
 		b->look_ns = now;
 		return;
 	}

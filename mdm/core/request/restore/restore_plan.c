@@ -374,7 +374,7 @@ static void check_stamp(struct planner *p)
 {
 	if (p->asked->reassign_mdms && restore_backup_is_outdated(p->backup, p->maps))
 		report(p, p->asked->needs_latest ? BLOCKER : WARNING,
-		       "this backup lacks a change of users, credentials or hosts that the SDSs know of, or is from a copy of the cluster%s",
+		       "this backup lacks a change of users, credentials, hosts or settings that the SDSs know of, or is from a copy of the cluster%s",
 		       p->asked->needs_latest
 			       ? "; give another server's backup to --backup, or pass --accept-outdated-backup"
 			       : "");

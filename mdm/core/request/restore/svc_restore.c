@@ -5,34 +5,54 @@
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/clock.h"
+#include "mdm/core/control/restore/mdm_backups.h"
 #include "mdm/core/control/security/security.h"
 #include "mdm/core/request/restore/restore.h"
 
 #define WITNESSES_MAX 4096
 
-/* Any member answers: a restore makes up for an old state. */
-void svc_backup(struct mdm_session *s, uint64_t id)
+static void send_backup(struct svc_call *call)
 {
-	const struct mdm_state *st = s->svc->st;
+	struct mdm_service *svc = call->svc;
 	Pb__BackupReply body = PB__BACKUP_REPLY__INIT;
 	Pb__Reply reply = PB__REPLY__INIT;
+
+	body.state.data = mdm_snapshot(svc->st, &body.state.len);
+	body.version = svc->st->version;
+	body.secret = svc->st->system->security_mode != PB__SECURITY_MODE__SECURITY_OPEN;
+	reply.r_case = PB__REPLY__R_BACKUP;
+	reply.backup = &body;
+	svc_call_reply(call, &reply);
+	free(body.state.data);
+	ctl_security_backed_up(svc);
+}
+
+/* The stamp comes first, since it would make the map newer than the backup. */
+static void send_once_stamped(struct svc_call *call)
+{
+	if (!mdm_backups_stamp_first(call->svc))
+		send_backup(call);
+}
+
+/* Any member answers, also one whose log is stuck: a restore makes up for an old state. */
+void svc_backup(struct mdm_session *s, uint64_t id)
+{
+	struct svc_call *call;
 	struct ash_error err;
 
-	if (!st->system) {
+	if (!s->svc->st->system) {
 		err = ash_error_make(
 			ASH_E_STATE,
 			"this MDM has no state to back up: it has had no quorum since it started");
 		svc_reply_error(s, id, &err);
 		return;
 	}
-	body.state.data = mdm_snapshot(st, &body.state.len);
-	body.version = st->version;
-	body.secret = st->system->security_mode != PB__SECURITY_MODE__SECURITY_OPEN;
-	reply.r_case = PB__REPLY__R_BACKUP;
-	reply.backup = &body;
-	svc_reply(s, id, &reply);
-	free(body.state.data);
-	ctl_security_backed_up(s->svc);
+	call = svc_call_new(s, id);
+	call->made = true;
+	call->deadline_ns = svc_now(s->svc) + SVC_ADMIN_MS * SVC_MS;
+	call->poll = send_once_stamped;
+	call->give_up = send_backup;
+	send_once_stamped(call);
 }
 
 static void note_dissent(struct mdm_restoration *r, const Pb__Sds *sds)

@@ -21,7 +21,7 @@ bool mdm_backups_are_automatic(const struct mdm_state *st)
 {
 	MDM_EACH_AGENT(st, agent)
 		if (agent->accepted && !agent->client)
-			return st->system && st->system->backup_stamp;
+			return mdm_automatic_backups(st)->n_stamps;
 	return false;
 }
 
@@ -64,65 +64,6 @@ ProtobufCBinaryData mdm_pack_map(const struct mdm_state *st)
 
 	bare.secrets = &none;
 	out.data = mdm_snapshot(&bare, &out.len);
-	return out;
-}
-
-/* Its progress changes with every event and audit record. */
-static Pb__SyslogTarget *without_progress(const Pb__SyslogTarget *target)
-{
-	Pb__SyslogTarget *out = ash_pb_clone(target);
-
-	out->event_seq = out->audit_seq = 0;
-	return out;
-}
-
-ProtobufCBinaryData mdm_pack_essentials(const struct mdm_state *st)
-{
-	const Pb__Secrets *all = st->secrets;
-	Pb__Replication replication = PB__REPLICATION__INIT;
-	Pb__MdmBackups own = PB__MDM_BACKUPS__INIT;
-	Pb__Security security = *mdm_security(st);
-	Pb__Secrets chosen = PB__SECRETS__INIT;
-	Pb__Backups backups = PB__BACKUPS__INIT;
-	Pb__Targets targets = PB__TARGETS__INIT;
-	Pb__Access access = PB__ACCESS__INIT;
-	ProtobufCBinaryData out;
-
-	security.n_tokens = security.backup_ca.len = 0; /* a restore discards both */
-	own.lock = mdm_automatic_backups(st)->lock;
-	if (all->access) {
-		access = *all->access;
-		access.n_audit = 0;
-		access.syslog = ash_xcalloc(access.n_syslog + 1, sizeof(void *));
-		for (size_t i = 0; i < access.n_syslog; i++)
-			access.syslog[i] = without_progress(all->access->syslog[i]);
-	}
-	if (all->replication) {
-		replication.identity = all->replication->identity;
-		replication.peers = all->replication->peers;
-		replication.n_peers = all->replication->n_peers;
-	}
-	if (all->backups) {
-		backups.targets = all->backups->targets;
-		backups.n_targets = all->backups->n_targets;
-	}
-	if (all->targets) {
-		targets.publications = all->targets->publications;
-		targets.n_publications = all->targets->n_publications;
-		targets.groups = all->targets->groups;
-		targets.n_groups = all->targets->n_groups;
-	}
-	chosen.security = &security;
-	chosen.mdm_backups = &own;
-	chosen.access = &access;
-	chosen.replication = &replication;
-	chosen.backups = &backups;
-	chosen.targets = &targets;
-	chosen.agents = all->agents;
-	out = mdm_pack_trailer(&chosen);
-	for (size_t i = 0; i < access.n_syslog; i++)
-		ash_pb_free(access.syslog[i]);
-	free(access.syslog);
 	return out;
 }
 

@@ -19,7 +19,7 @@ char *mdm_recovery_key_id(const struct mdm_state *st, char text[MDM_RECOVERY_ID_
 
 /* The caller frees the data that the next three return. */
 
-/* The records that no SDS saves, without those that change in ordinary service. */
+/* The records that no SDS saves, except what essentials.c lists as routine. */
 ProtobufCBinaryData mdm_pack_essentials(const struct mdm_state *st);
 /* A snapshot without its trailer. */
 ProtobufCBinaryData mdm_pack_map(const struct mdm_state *st);

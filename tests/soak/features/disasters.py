@@ -8,6 +8,7 @@ from engine import action
 from features.daemons import wait_mdms_returned, wait_sds_returned
 from features.health import back_up
 from features.targets import all_up
+from lib.agents import Server
 
 
 def every_daemon_runs(soak):
@@ -101,12 +102,12 @@ def add_members(soak, nodes):
     soak.ashlar(*switch)
 
 
-@action(0.3, when=lambda soak: every_daemon_runs(soak) and "clock" not in soak.faults, fault=True)
-def restore_mdms(soak):
-    """Follows the manual, with the last backup that has the current CA, peers and publications."""
+def wait_rotated(soak):
     soak.wait_equal("the rotation", lambda: soak.query("security", "status")["pending"] or None, None, "hang")
-    if not soak.state.get("backup is usable") or soak.reasons("BACKUP_OUTDATED"):
-        back_up(soak)
+
+
+def restore_from(soak, *backup):
+    """Destroys the MDMs, and restores one. Returns the disks that have writes in flight."""
     nodes, names = soak.cluster.data()["nodes"], soak.daemons("mdm")
     soak.cluster.control("kill", *names)
     disks = submit_writes(soak)
@@ -114,7 +115,7 @@ def restore_mdms(soak):
         shutil.rmtree(soak.dir / "cluster" / name / "state")
         (soak.dir / "cluster" / name / "state").mkdir()
     state = soak.dir / "cluster" / "mdm1" / "state"
-    done = soak.cluster.run("--state-dir", state, "--import-backup", soak.state["backup"], program="ashlar-mdm")
+    done = soak.cluster.run("--state-dir", state, "--import-backup", *backup, program="ashlar-mdm")
     soak.expect(done.returncode == 0, "refusal", done.stderr)
     soak.start("mdm1")
     restore, as_root = ("mdm", "restore", "--address", address(nodes["mdm1"])), {
@@ -122,6 +123,39 @@ def restore_mdms(soak):
     soak.wait_equal("the blockers of the restore", lambda: json.loads(
         soak.attempt(*restore, env=as_root).stdout or "{}").get("blockers"), [], "hang")
     soak.ashlar(*restore, "--apply", env=as_root)
-    soak.wait_equal("the rotation", lambda: soak.query("security", "status")["pending"] or None, None, "hang")
-    add_members(soak, nodes)
+    return disks
+
+
+def complete_restore(soak, disks):
+    wait_rotated(soak)
+    add_members(soak, soak.cluster.data()["nodes"])
     wait_recovered(soak, disks)
+
+
+def can_restore(soak):
+    return every_daemon_runs(soak) and "clock" not in soak.faults
+
+
+@action(0.3, when=can_restore, fault=True)
+def restore_mdms(soak):
+    """Follows the manual, with the last backup that has the current CA, peers and publications."""
+    wait_rotated(soak)
+    if not soak.state.get("backup is usable") or soak.reasons("BACKUP_OUTDATED"):
+        back_up(soak)
+    complete_restore(soak, restore_from(soak, soak.state["backup"]))
+
+
+@action(0.2, when=can_restore, fault=True)
+def restore_automatic_backup(soak):
+    """The stand-in for an agent renews no credentials, so it leaves after the restore."""
+    wait_rotated(soak)
+    name = f"keeper{soak.steps}"
+    key, file = soak.dir / f"{name}.key", soak.dir / f"{name}.mdm"
+    keeper = Server(soak.cluster, name, adopted=True)
+    keeper.accept()
+    key_id = soak.ashlar("mdm", "recovery-key", key, "--replace", "--timeout", "1")["recovery_key_id"]
+    file.write_bytes(keeper.fetch_backup({}, key_id)[1])
+    disks = restore_from(soak, file, "--recovery-key", key)
+    soak.ashlar("server", "forget", name)
+    soak.state["backup is usable"] = False
+    complete_restore(soak, disks)

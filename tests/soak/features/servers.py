@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Holds, replacements of devices and servers, and rolling restarts, while other actions go on."""
+"""Holds, removals, replacements of devices and servers, and rolling restarts, while other actions go on."""
 import json
 import os
 import pathlib
@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from engine import Refused, Soak, action, check, watch
 from features import caches
-from features.daemons import kill_leader, wait_mdms_returned, wait_sds_returned
+from features.daemons import kill_leader, leader, wait_mdms_returned, wait_sds_returned
 from features.targets import all_up
 from lib.agents import StandIn
 from lib.machines import NEW_ADDRESS, give_token, new_disk
@@ -187,6 +187,38 @@ def replace_dead_server(soak: Soak) -> None:
         wait_replaced(soak)
         soak.state["backup is usable"] = False
     soak.begin("sds", end)
+
+
+@action(0.3, when=lambda soak: not soak.faults, fault=True)
+def remove_server(soak: Soak) -> None:
+    """The one without an MDM. A new server then takes the names and paths by which other actions know it."""
+    soak.wait_in_sync()
+    caches.caches_settle(soak)
+    node = soak.cluster.data()["nodes"]["sds4"]
+    device, = soak.query("device", "list", "--sds", "sds4")["devices"]
+    soak.log(f"  ashlar server remove {node['machine']}")
+    done = soak.attempt("server", "remove", node["machine"])
+    if done.returncode == 1 and re.search(f"{NEEDED}|cannot be removed|shards", done.stderr):
+        raise Refused(done.stderr.strip())
+    soak.result(done)
+    soak.state["backup is usable"] = False
+    if soak.rng.random() < 0.5:  # with no other action meanwhile, since those expect sds4
+        name = leader(soak)
+        soak.log(f"  SIGKILL to {name}")
+        soak.cluster.control("kill", name)
+        soak.start(name)
+        wait_mdms_returned(soak)
+    for volume in soak.model.select(mapped=True):
+        volume.disk.verify()
+    wait_replaced(soak)
+    soak.expect("sds4" not in str(soak.query("sds", "list")), "state", "the SDS outlasts its server")
+    soak.cluster.control("kill", "sds4")
+    new_disk(soak.cluster, device["path"], os.path.getsize(device["path"]))
+    exchange_machine(soak, "sds4")
+    node = soak.cluster.data()["nodes"]["sds4"]
+    soak.ashlar("sds", "add", "sds4", "--protection-domain", "pd1", "--fault-set", node["fault_set"],
+                "--address", f"{node['ip']}:{node['port']}")
+    soak.ashlar("device", "add", "--sds", "sds4", "--pool", "pool1", "--path", device["path"])
 
 
 def replace(soak: Soak, name: str, path: str) -> None:

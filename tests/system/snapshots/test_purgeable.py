@@ -191,6 +191,7 @@ def test_a_migration_of_deleted_data_gives_way_to_a_removal(c, subject):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("c", [("--mdm", "1", "--sds", "2")], indirect=True)
 def test_a_command_outwaits_a_slow_merge(c):
     part = share(c, 37)
     fill(c, "v", part)
@@ -199,9 +200,9 @@ def test_a_command_outwaits_a_slow_merge(c):
         assert write_chunks(disk, part, b"b", MIB) == part
     run_lines(c, "snapshot delete s\npool set pool1 --rebuild-grace 25s")
     wait_space(c, "pool", "pool1", used=part, purgeable=part)
-    c.control("kill", "sds3")  # a last replica merges nothing during the grace period
-    c.wait_down("sds3")
-    done = c.run("volume", "create", "thick", "--size", f"{share(c, 30)}MiB", "--thick", timeout=120)
+    c.control("kill", "sds2")  # a last replica merges nothing during the grace period
+    c.wait_down("sds2")
+    done = c.run("volume", "create", "thick", "--size", f"{share(c, 45)}MiB", "--thick", timeout=120)
     assert done.returncode == 0 and "waiting for the space" in done.stderr, done.stderr
 
 

@@ -41,6 +41,7 @@ ashlar_unit_test(test_mdm_large SOURCES test_large.c desk.c cmd.c LIBS ashlar_md
 ashlar_unit_test(test_mdm_holder_space SOURCES test_holder_space.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_node_use SOURCES test_node_use.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_leave SOURCES test_leave.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_purgeable SOURCES test_purgeable.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_outvoted SOURCES test_outvoted.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_rest SOURCES test_rest.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_maintain SOURCES test_maintain.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)

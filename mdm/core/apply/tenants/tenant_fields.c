@@ -312,6 +312,16 @@ static const char *reserved_change(const struct mdm_state *st, const Pb__Command
 	return prober && !prober->tenant_id ? "let one of its clients probe a volume" : NULL;
 }
 
+/* The former contents have then left the deleted volumes, so their id denotes nothing. */
+static bool repeats_undo(const struct mdm_state *st, const Pb__Command *cmd)
+{
+	const Pb__CmdRevert *c = cmd->c_case == PB__COMMAND__C_REVERT ? cmd->revert : NULL;
+	const Pb__Volume *vol = c && c->former && !c->source ? mdm_volume(st, c->volume) : NULL;
+
+	return vol && c->request && vol->revert_request == c->request &&
+	       !mdm_deleted_volume(st, c->former) && !mdm_volume(st, c->former);
+}
+
 struct ash_error mdm_check_tenant_ids(const struct mdm_state *st, const Pb__Command *cmd)
 {
 	struct ash_error err;
@@ -319,6 +329,8 @@ struct ash_error mdm_check_tenant_ids(const struct mdm_state *st, const Pb__Comm
 
 	if (!cmd->tenant_id)
 		return ash_error_ok();
+	if (repeats_undo(st, cmd))
+		return check_object(st, cmd->tenant_id, KIND(VOLUME), cmd->revert->volume);
 	err = check_ids(st, cmd->tenant_id, &cmd->domain_add->base);
 	what = ash_failed(&err) ? NULL : reserved_change(st, cmd);
 	return what ? ash_error_because(

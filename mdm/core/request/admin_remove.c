@@ -318,8 +318,31 @@ static struct ash_error foresee_removal(struct mdm_service *svc, const Pb__Comma
 		err = mdm_check(svc->st, cmd);
 	if (ash_failed(&err) || !admin_remove_takes_room(cmd) || !room_known(svc))
 		return err;
-	err = ledger_admit(svc, cmd);
+	err = ledger_admit_purged(svc, cmd);
 	return err.code == ASH_E_CAPACITY ? err : ash_error_ok();
+}
+
+static struct mdm_state *copy_state(const struct mdm_state *st, struct ash_error *ret_err)
+{
+	size_t bytes;
+	ash_auto_free uint8_t *data = mdm_snapshot(st, &bytes);
+	struct mdm_state *copy = mdm_restore(data, bytes, ret_err);
+
+	if (copy)
+		copy->unix_ms = st->unix_ms;
+	return copy;
+}
+
+static struct ash_error rehearse(struct mdm_state *copy, Pb__Command cmd)
+{
+	struct mdm_result result;
+	struct ash_error err;
+
+	cmd.unix_ms = copy->unix_ms;
+	mdm_apply(copy, &cmd, copy->applied + 1, &result);
+	err = result.err;
+	mdm_result_done(&result);
+	return err;
 }
 
 /* Applies them to a copy of the state, so that each is checked after those before it. */
@@ -327,23 +350,16 @@ static struct ash_error rehearse_removals(const struct mdm_state *st,
 					  const Pb__Command *const *cmds)
 {
 	struct ash_error err = ash_error_ok();
-	size_t bytes;
-	ash_auto_free uint8_t *data = mdm_snapshot(st, &bytes);
-	struct mdm_state *copy = mdm_restore(data, bytes, &err);
+	struct mdm_state *copy = copy_state(st, &err);
 
 	for (size_t i = 0; copy && cmds[i] && !ash_failed(&err); i++) {
 		Pb__Sds *sds = mdm_sds(copy, cmds[i]->remove->id);
-		Pb__Command cmd = *cmds[i];
-		struct mdm_result result;
 
-		if (idle_pool(st, &cmd))
+		if (idle_pool(st, cmds[i]))
 			continue;
 		sds->maintenance = PB__MAINTENANCE__MAINTENANCE_NONE;
 		sds->maintenance_ends = false;
-		cmd.unix_ms = st->unix_ms;
-		mdm_apply(copy, &cmd, copy->applied + 1, &result);
-		err = result.err;
-		mdm_result_done(&result);
+		err = rehearse(copy, *cmds[i]);
 	}
 	mdm_state_free(copy);
 	return err;
@@ -366,6 +382,62 @@ struct ash_error admin_foresee_removals(struct mdm_service *svc, const Pb__Comma
 	return err;
 }
 
+static bool holds_purgeable(const struct mdm_state *st, uint64_t pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		if (vol->purgeable && mdm_volume_counts_in(st, vol, pool))
+			return true;
+	return false;
+}
+
+/* What admin_forget_idle_pools() does to @pool, which has only purgeable migrations. */
+static struct ash_error rehearse_forgetting(const struct mdm_state *st, struct mdm_state *copy,
+					    uint64_t pool)
+{
+	Pb__CmdLayoutStep drop = PB__CMD_LAYOUT_STEP__INIT;
+	Pb__CmdUndelete purge = PB__CMD_UNDELETE__INIT;
+	Pb__CmdLeave leave = PB__CMD_LEAVE__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	MDM_EACH_MIGRATION(st, source, m) {
+		if (source->id != pool && m->target != pool)
+			continue;
+		cmd.c_case = PB__COMMAND__C_UNDELETE;
+		cmd.undelete = &purge;
+		purge.purge = true;
+		MDM_EACH_BY(st, MDM_DELETED_BY_VTREE, m->vtree, Pb__Volume, vol) {
+			purge.volume = vol->id;
+			rehearse(copy, cmd);
+		}
+		cmd.c_case = PB__COMMAND__C_LAYOUT_STEP;
+		cmd.layout_step = &drop;
+		drop.step = PB__LAYOUT_STEP__LAYOUT_DROP;
+		drop.pool = source->id;
+		drop.vtree = m->vtree;
+		drop.as_of = copy->version;
+		rehearse(copy, cmd);
+	}
+	cmd.c_case = PB__COMMAND__C_LEAVE;
+	cmd.leave = &leave;
+	leave.kind = PB__KIND__KIND_POOL;
+	leave.id = pool;
+	return rehearse(copy, cmd);
+}
+
+/* The refusal that @cmd would meet even after its idle pools have been purged, if that is known. */
+static struct ash_error check_after_forgetting(const struct mdm_state *st, const Pb__Command *cmd)
+{
+	struct ash_error err = ash_error_ok();
+	struct mdm_state *copy = copy_state(st, &err);
+	uint64_t pool;
+
+	while (!ash_failed(&err) && (pool = idle_pool(copy, cmd)))
+		err = rehearse_forgetting(st, copy, pool);
+	err = ash_failed(&err) ? ash_error_ok() : mdm_check(copy, cmd);
+	mdm_state_free(copy);
+	return err;
+}
+
 static void on_forgotten(struct mdm_service *svc, void *arg, int result,
 			 const struct mdm_result *res)
 {
@@ -379,12 +451,20 @@ void admin_forget_idle_pools(struct svc_call *call)
 	struct mdm_principal by = call->principal;
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdLeave c = PB__CMD_LEAVE__INIT;
+	bool gives_way = call->poll == admin_forget_idle_pools;
+	struct ash_error err = ash_error_ok();
 
 	c.kind = PB__KIND__KIND_POOL;
 	c.id = idle_pool(call->svc->st, call->cmd);
 	call->poll = NULL;
 	if (!c.id) {
 		svc_admin_propose(call);
+		return;
+	}
+	if (!gives_way && holds_purgeable(call->svc->st, c.id))
+		err = check_after_forgetting(call->svc->st, call->cmd);
+	if (ash_failed(&err)) {
+		svc_call_error(call, &err);
 		return;
 	}
 	cmd.c_case = PB__COMMAND__C_LEAVE;

@@ -207,6 +207,66 @@ static void a_tenant_may_repeat_an_undo_that_is_done(void **state)
 	mdm_volume(ST, vol)->tenant_id = 0;
 }
 
+static int remove_sds(struct desk_client *cli, unsigned at)
+{
+	COMMAND(cmd, c, Remove, REMOVE, CMD_REMOVE, remove);
+	ADMIN(admin, cmd);
+	unsigned replies = cli->replies;
+
+	c.kind = PB__KIND__KIND_SDS;
+	c.id = d.c.sds[at];
+	desk_admin(cli, &admin);
+	desk_pass(&d, 12000);
+	assert_int_equal(cli->replies, replies + 1);
+	return cli->reply->error ? cli->reply->error->code : 0;
+}
+
+/* It has a volume, and needs both the first and the second SDS. */
+static void add_small_pool(void)
+{
+	uint64_t pool = add_pool(&d.c, "small", d.c.domain, GROUPS);
+
+	for (unsigned i = 0; i < 2; i++) {
+		uint64_t dev = add_device(&d.c, d.c.sds[i], pool, 400 + i);
+
+		assert_int_equal(desk_open_device(&d, &desk_servers[i], dev, 1), 0);
+	}
+	desk_pass(&d, 2000);
+	assert_int_equal(add_volume(&d.c, "live", pool, 8 * MIB, true), 0);
+}
+
+static void a_refused_removal_purges_nothing(void **state)
+{
+	struct desk_client *cli = desk_client(&d, "cli", 55, 56);
+	uint64_t vol = create("v", 8, true);
+
+	delete_volume(vol);
+	add_small_pool();
+	assert_int_equal(remove_sds(cli, 0), ASH_E_CAPACITY);
+	SAYS(cli, "pool \"small\" would be left");
+	assert_non_null(mdm_deleted_volume(ST, vol));
+}
+
+static void only_a_removal_that_needs_it_ends_a_migration(void **state)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	struct desk_client *cli = desk_client(&d, "cli", 55, 56);
+	uint64_t vol = create("v", 8, true);
+
+	d.c.pool = c.pool = add_pool(&d.c, "pool2", d.c.domain, GROUPS);
+	add_server(&d, 0);
+	add_server(&d, 0);
+	desk_pass(&d, 2000);
+	c.volume = vol;
+	must(&d.c, &cmd);
+	delete_volume(vol);
+	add_small_pool();
+	assert_int_equal(remove_sds(cli, 0), ASH_E_CAPACITY);
+	assert_non_null(mdm_deleted_volume(ST, vol));
+	assert_int_equal(remove_sds(cli, SDSS), 0);
+	assert_null(mdm_deleted_volume(ST, vol));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -216,6 +276,8 @@ int main(void)
 		TEST(a_promised_volume_keeps_its_migration),
 		TEST(former_contents_are_not_purged_for_their_own_return),
 		TEST(a_tenant_may_repeat_an_undo_that_is_done),
+		TEST(a_refused_removal_purges_nothing),
+		TEST(only_a_removal_that_needs_it_ends_a_migration),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

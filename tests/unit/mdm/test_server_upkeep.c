@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The maintenance and the removal of a whole server. */
+#include "mdm/core/state/snapshots/vtree.h"
 #include "mdm/core/state/targets/targets.h"
 #include "server_desk.h"
 
@@ -289,6 +290,57 @@ static void the_sdss_of_a_server_must_fit_together(void **state)
 	rack_close();
 }
 
+/* Return: the deleted volume that takes so much of each disk. */
+static uint64_t start_removal_despite_purgeable(uint64_t mib)
+{
+	COMMAND(retain, p, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	COMMAND(slip, c, VolumeDelete, VOLUME_DELETE, CMD_VOLUME_DELETE, volume_delete);
+	static Pb__NodeUse use = PB__NODE_USE__INIT, *uses = &use;
+
+	p.pool = rack.d.c.pool;
+	p.undelete_purgeable = PB__TOGGLE__TOGGLE_ON;
+	must(&rack.d.c, &retain);
+	assert_int_equal(add_volume(&rack.d.c, "old", p.pool, 2048ull << 20, true), 0);
+	c.volume = rack.d.c.res.id;
+	slip.unix_ms = rack.d.port.unix_ms(&rack.d.port);
+	must(&rack.d.c, &slip);
+	use.node = mdm_deleted_volume(ST, c.volume)->layer;
+	use.extents = mib;
+	for (unsigned i = 0; i < 5; i++) {
+		desk_servers[i].stats.nodes = &uses;
+		desk_servers[i].stats.n_nodes = 1;
+		desk_servers[i].stats.free = (1024 - mib) << 20;
+	}
+	use_each_disk(mib << 20);
+	assert_non_null(mdm_deleted_volume(ST, c.volume));
+	if (start(OP(REMOVE_SERVER), "host4", false))
+		fail_msg("%s", rack.cli->reply->error->message);
+	return c.volume;
+}
+
+static void purgeable_volumes_do_not_keep_a_server(void **state)
+{
+	open_with_double_host4();
+	start_removal_despite_purgeable(600);
+	rack_close();
+}
+
+static void a_removal_waits_for_a_slow_purge(void **state)
+{
+	uint64_t old;
+
+	rack_open(5);
+	old = start_removal_despite_purgeable(780);
+	rack_pass(30000);
+	assert_null(mdm_deleted_volume(ST, old));
+	assert_int_equal(newest()->state, STATE(RUNNING));
+	for (unsigned i = 0; i < 5; i++)
+		desk_servers[i].stats.n_nodes = 0;
+	use_each_disk(0);
+	assert_int_equal(run_to_halt(), STATE(SUCCEEDED));
+	rack_close();
+}
+
 static void older_mdms_never_see_these_operations(void **state)
 {
 	rack_open(4);
@@ -310,6 +362,8 @@ int main(void)
 		cmocka_unit_test(a_node_that_was_drained_before_stays_drained),
 		cmocka_unit_test(a_removal_does_not_weaken_the_quorum),
 		cmocka_unit_test(the_sdss_of_a_server_must_fit_together),
+		cmocka_unit_test(purgeable_volumes_do_not_keep_a_server),
+		cmocka_unit_test(a_removal_waits_for_a_slow_purge),
 		cmocka_unit_test(older_mdms_never_see_these_operations),
 	};
 

@@ -150,6 +150,8 @@ uint64_t ledger_pending_transfers(struct mdm_service *svc, const Pb__Pool *pool)
  * Return: ASH_E_CAPACITY; ASH_E_STATE if a retry may succeed; code 0 also if it takes no space.
  */
 struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
+/* The same, as if the purgeable volumes had given way. It purges nothing. */
+struct ash_error ledger_admit_purged(struct mdm_service *svc, const Pb__Command *cmd);
 /* Whether the data fits after all of @removals, a NULL-ended list of drains that each fit alone. */
 struct ash_error ledger_admit_together(struct mdm_service *svc, const Pb__Command *const *removals);
 /* Whether @pool would admit @cmd if it held @unseen more than its reports show. */

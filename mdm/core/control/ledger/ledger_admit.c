@@ -13,6 +13,7 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/control/ledger/ledger_admit_int.h"
+#include "mdm/core/control/ledger/purge_plan.h"
 #include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
@@ -443,6 +444,21 @@ static struct ash_error admit_removal(struct mdm_service *svc, int kind, uint64_
 			      mdm_or_force(svc->st, kind, id));
 }
 
+/* The accounts then leave out the most that giving way can free, until assume_no_purge(). */
+static void assume_full_purge(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct purge_plan plan = purge_plan_make(svc, pool, (struct purge_scope){0});
+	struct ledger_purge *purge = &svc_pool(svc, pool->id)->ledger.purge;
+
+	purge->assumed = plan.most[plan.volumes.count] + purge->expected;
+	purge_plan_done(&plan);
+}
+
+static void assume_no_purge(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	svc_pool(svc, pool->id)->ledger.purge.assumed = 0;
+}
+
 struct ash_error ledger_admit_together(struct mdm_service *svc, const Pb__Command *const *removals)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
@@ -453,7 +469,9 @@ struct ash_error ledger_admit_together(struct mdm_service *svc, const Pb__Comman
 		if (pool->table || !ledger_has_data(svc->st, pool))
 			continue;
 		rest.raw_before_loss = 0;
+		assume_full_purge(svc, pool);
 		now = ledger_account(svc, pool);
+		assume_no_purge(svc, pool);
 		then = ledger_limits(svc, &rest,
 				     &(struct ledger_change){.along = removals, .drains = true});
 		if (now.known && then.present.raw != now.limits.present.raw &&
@@ -627,5 +645,19 @@ struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd)
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!pool->table && !ash_failed(&err))
 			err = admit_in(svc, cmd, pool);
+	return err;
+}
+
+struct ash_error ledger_admit_purged(struct mdm_service *svc, const Pb__Command *cmd)
+{
+	struct ash_error err = ash_error_ok();
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (pool->table || ash_failed(&err))
+			continue;
+		assume_full_purge(svc, pool);
+		err = admit_in(svc, cmd, pool);
+		assume_no_purge(svc, pool);
+	}
 	return err;
 }

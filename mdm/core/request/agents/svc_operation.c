@@ -68,7 +68,8 @@ static void on_reply(struct mdm_session *s, const Pb__Reply *reply)
 		if (r->request != reply->id)
 			continue;
 		r->request = r->look_ns = 0;
-		if (is_transient(code) || has_patience(r, code, svc_now(s->svc))) {
+		if (is_transient(code) || (code && reply->error->cause == ASH_CAUSE_PURGING) ||
+		    has_patience(r, code, svc_now(s->svc))) {
 			snprintf(r->waiting, sizeof(r->waiting), "%s", reply->error->message);
 			r->look_ns = svc_now(s->svc) + RETRY_MS * SVC_MS;
 		} else if (code) {

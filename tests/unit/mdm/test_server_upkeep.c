@@ -224,6 +224,36 @@ static void only_the_exit_ends_the_hold(void **state)
 	rack_close();
 }
 
+static void a_dead_server_without_a_target_node_leaves_by_force(void **state)
+{
+	rack_open(4);
+	complete(OP(ENTER_MAINTENANCE), "host4", false);
+	rack_kill(3);
+	rack_pass(3000);
+	complete(OP(EXIT_MAINTENANCE), "host4", true);
+	assert_int_equal(mdm_server_records(ST)->n_holds, 0);
+	assert_false(mdm_sds_is_away(mdm_sds(ST, rack.d.c.sds[3])));
+	rack_close();
+}
+
+static void a_recovery_resumes_only_the_node_that_the_maintenance_drained(void **state)
+{
+	uint64_t node = open_with_nodes(4), other = rack.targets[3]->s->sdc;
+	COMMAND(cmd, c, Recover, RECOVER, CMD_RECOVER, recover);
+
+	change_node(PB__TARGET_NODE_OP__NODE_DRAIN, other);
+	complete(OP(ENTER_MAINTENANCE), "host2", false);
+	c.dr_epoch = 1;
+	c.member = ash_pb_clone(mdm_find(ST, PB__KIND__KIND_MDM, 1));
+	c.member->id = 1ull << MDM_EPOCH_SHIFT;
+	must(&rack.d.c, &cmd);
+	ash_pb_free(c.member);
+	assert_int_equal(mdm_server_records(ST)->n_holds, 0);
+	assert_false(mdm_target_node(ST, node)->drained);
+	assert_true(mdm_target_node(ST, other)->drained);
+	rack_close();
+}
+
 static void a_node_that_was_drained_before_stays_drained(void **state)
 {
 	uint64_t node = open_with_nodes(3);
@@ -359,6 +389,8 @@ int main(void)
 		cmocka_unit_test(a_repeated_entry_checks_again_and_undoes_nothing),
 		cmocka_unit_test(a_repeated_entry_waits_for_current_reports),
 		cmocka_unit_test(only_the_exit_ends_the_hold),
+		cmocka_unit_test(a_dead_server_without_a_target_node_leaves_by_force),
+		cmocka_unit_test(a_recovery_resumes_only_the_node_that_the_maintenance_drained),
 		cmocka_unit_test(a_node_that_was_drained_before_stays_drained),
 		cmocka_unit_test(a_removal_does_not_weaken_the_quorum),
 		cmocka_unit_test(the_sdss_of_a_server_must_fit_together),

@@ -7,7 +7,9 @@
 #include "common/base/units.h"
 #include "mdm/core/apply/agents/servers.h"
 #include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/targets/targets.h"
 #include "mdm/core/state/drills/drills.h"
+#include "mdm/core/state/targets/targets.h"
 
 #define OP MDM_SERVER_OP
 
@@ -92,11 +94,27 @@ static void expire(struct mdm_state *st, Pb__Hold *hold)
 	MDM_LIST_DROP(st->secrets->servers, holds, hold);
 }
 
+/* Only the hold knows which target nodes the exit from maintenance would resume. */
+static void resume_drained_nodes(struct mdm_state *st, const Pb__Hold *hold)
+{
+	Pb__CmdTargetNode resume = PB__CMD_TARGET_NODE__INIT;
+
+	resume.op = PB__TARGET_NODE_OP__NODE_RESUME;
+	for (size_t i = 0; i < hold->n_drained; i++) {
+		resume.sdc = hold->drained[i];
+		if (mdm_target_node(st, resume.sdc))
+			mdm_verb_target_node.apply(st, &resume, &(struct mdm_result){0});
+	}
+}
+
 void mdm_holds_recover(struct mdm_state *st)
 {
-	while (mdm_server_records(st)->n_holds)
-		mdm_hold_end(st, mdm_server_records(st)->holds[0],
-			     "ended because the MDM was recovered or restored");
+	while (mdm_server_records(st)->n_holds) {
+		Pb__Hold *hold = mdm_server_records(st)->holds[0];
+
+		resume_drained_nodes(st, hold);
+		mdm_hold_end(st, hold, "ended because the MDM was recovered or restored");
+	}
 }
 
 /* ---------------------------------------------------------------- daemons */

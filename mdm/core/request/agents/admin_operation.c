@@ -82,7 +82,10 @@ static struct ash_error resolve_maintenance(struct mdm_service *svc, Pb__Command
 		err = operation_plan_maintenance(svc, cmd->operation);
 	if (!ash_failed(&err))
 		err = mdm_check(svc->st, cmd);
-	return ash_failed(&err) ? err : check_step(svc, cmd->operation->plan, 0);
+	/* Only an operation may end the hold, and this one does not exist yet. */
+	if (ash_failed(&err) || cmd->operation->plan->steps[0]->kind == ASH_STEP(END_HOLD))
+		return err;
+	return check_step(svc, cmd->operation->plan, 0);
 }
 
 /* A new hold checks again, so only a refusal and a repeated entry need current reports. */

@@ -81,6 +81,14 @@ static bool is_trusted(const char *ca_fingerprint)
 	return enrolled ? trusted : pinned && !strcasecmp(pinned, ca_fingerprint);
 }
 
+/* Such an MDM ignores its token. Started together, two of them would form their old quorum. */
+static bool is_former_member(const struct helper_request *r)
+{
+	struct server_mdm_identity who = server_mdm_identity();
+
+	return r->role == ASH_AGENT_ROLE(MDM) && who.id && !who.removed;
+}
+
 static struct ash_error check_request(const struct plan *p, bool from_root, bool fresh)
 {
 	const struct helper_request *r = p->request;
@@ -102,6 +110,11 @@ static struct ash_error check_request(const struct plan *p, bool from_root, bool
 	    SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "is-enabled", p->unit).code)
 		return ash_error_make(ASH_E_DENIED,
 				      "%s was disabled; only root may enable it again", p->unit);
+	if (!from_root && is_former_member(r))
+		return ash_error_make(
+			ASH_E_EXISTS,
+			"its MDM has the state of a former member; on that server, run `systemctl stop ashlar-mdm`, and move the contents of " SERVER_STATE_ROOT
+			"/mdm away");
 	return ash_error_ok();
 }
 

@@ -202,6 +202,10 @@ def test_the_agent_chooses_neither_the_ca_nor_the_mdms(box: Sandbox) -> None:
         assert box.run(f"stat -c %U /var/lib/ashlar/{role}/join-token") == f"ashlar-{role}\n"
     assert "\nASHLAR_MDM=10.0.0.1,10.0.0.2:6611\n" in box.run("cat /etc/default/ashlar-gateway.generated")
     assert "--await-secure" in box.run("cat /etc/default/ashlar-mdm.generated")
+    box.run("echo 'id = 2' >/var/lib/ashlar/mdm/identity")
+    assert "the state of a former member" in enable(request)
+    box.run("echo 'removed = yes' >>/var/lib/ashlar/mdm/identity")
+    assert enable(request) == "done"
     box.run("touch /var/lib/ashlar/mdm/credentials")
     assert "was disabled" in enable(request)
     box.run("echo '# Written by `ashlar join --adopt`.' >>/etc/default/ashlar-agent")

@@ -377,6 +377,18 @@ def test_saved_map_is_not_restored_under_a_wrong_clock(make_cluster):
 
 
 @pytest.mark.full
+def test_a_restore_under_a_wrong_clock_is_dated_in_cluster_time(make_cluster):
+    s = Disaster(make_cluster)
+    protect(s)
+    s.control("kill", "mdm")
+    with FakeClock(s.dir / "clock", YEAR).active():
+        s.import_backup()
+    s.apply()
+    event, = s.ashlar("event", "list", "--code", "SYSTEM_RESTORED")["events"]
+    assert is_protected(s) and event["time"] < s.ashlar("snapshot", "show", "vault")["secure_until"]
+
+
+@pytest.mark.full
 def test_backup_from_before_time_was_moved_back(make_cluster):
     s = Disaster(make_cluster)
     protect(s)

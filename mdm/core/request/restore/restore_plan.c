@@ -436,18 +436,21 @@ static void keep_newest_replica(const struct planner *p, struct mdm_row *row, ui
  * Cluster time normally resumes from the backup. A saved map or an older backup has none, and a
  * time in the future may since have been moved back, together with the deadlines that the SDSs
  * report.
+ *
+ * Return: the time for the events and the audit record of the restore.
  */
-static void choose_time(struct planner *p, uint64_t unix_ms)
+static uint64_t choose_time(struct planner *p, uint64_t unix_ms)
 {
 	Pb__Clock *clock = p->st->secrets->clock;
 
 	if (clock && clock->unix_ms && clock->unix_ms <= unix_ms + MDM_CLOCK_TOLERANCE_MS)
-		return;
+		return p->r->clock_contradicted ? clock->unix_ms : unix_ms;
 	if (p->r->clock_contradicted)
 		report(p, BLOCKER,
 		       "the clock of this MDM differs from most SDSs' by more than 5 minutes, which could end the protection of snapshots and deleted volumes; correct the wrong clocks");
 	else if (clock)
 		clock->unix_ms = unix_ms;
+	return unix_ms;
 }
 
 /* The state may lack the last admissions, and the disks would fail the test of descent. */
@@ -542,7 +545,7 @@ struct ash_error restore_plan(struct mdm_restoration *r, const struct mdm_state 
 	resolve_lost(&p, PB__KIND__KIND_SDS, asked->lost_sds, asked->n_lost_sds, &p.lost_sds);
 	resolve_lost(&p, PB__KIND__KIND_DEVICE, asked->lost_devices, asked->n_lost_devices,
 		     &p.lost_devices);
-	choose_time(&p, unix_ms);
+	unix_ms = choose_time(&p, unix_ms);
 	check_evidence(&p);
 	check_stamp(&p);
 	check_publications(&p);

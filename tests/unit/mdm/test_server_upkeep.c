@@ -277,6 +277,18 @@ static void a_removal_does_not_weaken_the_quorum(void **state)
 	rack_close();
 }
 
+/* The first operation may be the reason why no server can take over the MDM. */
+static void a_removal_names_the_operation_that_has_the_server(void **state)
+{
+	rack_open(4);
+	complete(OP(ENTER_MAINTENANCE), "host3", false);
+	rack.mdm_down[2] = true;
+	assert_int_equal(start(OP(EXIT_MAINTENANCE), "host3", false), 0);
+	assert_int_equal(start(OP(REMOVE_SERVER), "host3", false), ASH_E_IN_USE);
+	SAYS(rack.cli, "operation 2 is already");
+	rack_close();
+}
+
 /* Each of its two SDSs could go alone. */
 static void open_with_double_host4(void)
 {
@@ -393,6 +405,7 @@ int main(void)
 		cmocka_unit_test(a_recovery_resumes_only_the_node_that_the_maintenance_drained),
 		cmocka_unit_test(a_node_that_was_drained_before_stays_drained),
 		cmocka_unit_test(a_removal_does_not_weaken_the_quorum),
+		cmocka_unit_test(a_removal_names_the_operation_that_has_the_server),
 		cmocka_unit_test(the_sdss_of_a_server_must_fit_together),
 		cmocka_unit_test(purgeable_volumes_do_not_keep_a_server),
 		cmocka_unit_test(a_removal_waits_for_a_slow_purge),

@@ -142,15 +142,8 @@ static const char *activity_of(const Pb__Operation *op)
 	}
 }
 
-static struct ash_error check_start(const struct mdm_state *st, const Pb__Operation *plan)
+struct ash_error mdm_check_no_overlap(const struct mdm_state *st, const Pb__Operation *plan)
 {
-	size_t unfinished = 0;
-
-	if (!plan || !plan->n_steps || plan->n_steps > MDM_OPERATION_STEPS_MAX)
-		return ash_error_make(ASH_E_INVALID, "an operation has 1 to %d steps",
-				      MDM_OPERATION_STEPS_MAX);
-	if (ash_operation_is_rolling(plan) && mdm_operation_rolling(st))
-		return mdm_check_no_rolling(st);
 	MDM_EACH_UNFINISHED(st, op) {
 		bool overlaps = op->subject && op->subject == plan->subject &&
 				is_of_one_server(op) == is_of_one_server(plan);
@@ -163,8 +156,25 @@ static struct ash_error check_start(const struct mdm_state *st, const Pb__Operat
 				"operation %" PRIu64 " is already %s \"%s\"; "
 				"wait for it, or run `ashlar operation cancel %" PRIu64 "`",
 				op->id, activity_of(op), op->subject_name, op->id);
-		unfinished++;
 	}
+	return ash_error_ok();
+}
+
+static struct ash_error check_start(const struct mdm_state *st, const Pb__Operation *plan)
+{
+	size_t unfinished = 0;
+	struct ash_error err;
+
+	if (!plan || !plan->n_steps || plan->n_steps > MDM_OPERATION_STEPS_MAX)
+		return ash_error_make(ASH_E_INVALID, "an operation has 1 to %d steps",
+				      MDM_OPERATION_STEPS_MAX);
+	if (ash_operation_is_rolling(plan) && mdm_operation_rolling(st))
+		return mdm_check_no_rolling(st);
+	err = mdm_check_no_overlap(st, plan);
+	if (ash_failed(&err))
+		return err;
+	MDM_EACH_UNFINISHED(st, op)
+		unfinished++;
 	if (unfinished >= MDM_OPERATIONS_UNFINISHED_MAX)
 		return ash_error_make(ASH_E_STATE,
 				      "%zu operations are unfinished, which is the limit; see "

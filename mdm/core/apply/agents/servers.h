@@ -15,5 +15,10 @@ struct ash_error mdm_check_no_hold(const struct mdm_state *st);
 void mdm_hold_end(struct mdm_state *st, Pb__Hold *hold, const char *how);
 
 /* apply_operation.c */
+/*
+ * Refuses if an unfinished operation has the subject or a claim of @plan. A planner asks this
+ * first, since it would blame that operation's work on another cause.
+ */
+struct ash_error mdm_check_no_overlap(const struct mdm_state *st, const Pb__Operation *plan);
 
 #endif

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "common/map/agents/replacement.h"
+#include "mdm/core/apply/agents/servers.h"
 #include "mdm/core/apply/replication/replication.h"
 #include "mdm/core/control/agents/operation_int.h"
 #include "mdm/core/state/security/security.h"
@@ -648,6 +649,9 @@ struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation
 	op->subject = x.old->id;
 	mdm_set_string(&op->subject_name, x.old->name);
 	mdm_set_string(&op->replacement, x.new->name);
+	err = mdm_check_no_overlap(x.st, op);
+	if (ash_failed(&err))
+		return err;
 	err = resolve_request(&x);
 	if (!ash_failed(&err) && x.model)
 		err = plan_storage(&x);

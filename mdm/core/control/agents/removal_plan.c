@@ -2,6 +2,7 @@
 /* Plans the removal of a server that has no successor, and refuses one that weakens the quorum. */
 #include <stdio.h>
 
+#include "mdm/core/apply/agents/servers.h"
 #include "mdm/core/control/agents/operation_int.h"
 
 /* ---------------------------------------------------------------- its MDM */
@@ -182,6 +183,9 @@ struct ash_error operation_plan_removal(struct mdm_service *svc, Pb__CmdOperatio
 		return plan_agent_alone(&x, c->old_name, err);
 	op->subject = x.old->id;
 	mdm_set_string(&op->subject_name, x.old->name);
+	err = mdm_check_no_overlap(x.st, op);
+	if (ash_failed(&err))
+		return err;
 	if (x.old->cloned)
 		return ash_error_make(ASH_E_STATE,
 				      "several machines have the /etc/machine-id of server \"%s\"; "

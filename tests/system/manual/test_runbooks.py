@@ -235,6 +235,54 @@ def test_a_host_that_is_off_does_not_delay_the_quorum(m):
     assert_whole(m)
 
 
+def crash_mdm(m, host):
+    m.run(host, "kill -9 $(cat /run/units/ashlar-mdm.pid) && systemctl restart ashlar-mdm")
+
+
+def test_an_interrupted_restore_and_former_mdms_that_return(m):
+    m.follow("Backing up the MDM state")
+    wait_for_backups(m)
+    m.run(1, "ashlar snapshot create s --volume v1")
+    undo = re.search("to undo, run `(.*?)`", m.run(1, "ashlar snapshot delete s"))[1]
+    for host in (2, 3):
+        m.run(host, "systemctl stop ashlar-mdm")
+    m.destroy_mdms(1)
+    log = m.path(1, "run/units/ashlar-mdm.log")
+    for event in ("event=restore_pending", "event=restored"):
+        m.run(1, f"{{ {RESTORE} --apply >/run/restore 2>&1 & }}")
+        wait_until(event, 60, lambda event=event: event in log.read_text())
+        m.run(1, "kill -9 $!")
+        crash_mdm(m, 1)
+    wait_until("the advice", 90, lambda: m.hosts["host1"].run("ashlar status")[0].count("of a former member") == 2)
+    for host in (2, 3):
+        assert m.run(host, "systemctl is-active ashlar-mdm") == "inactive"
+    m.destroy_mdms(2, 3)
+    wait_until("the quorum", 90, lambda: [row["reachable"] for row in shown(m, 1, "mdm list")["mdms"]] == [True] * 3)
+    m.run(1, undo)
+    assert_whole(m)
+
+
+def test_a_removal_and_a_restore_with_a_rotation_pending(m):
+    m.follow("Backing up the MDM state")
+    m.run(CLIENT, "systemctl stop ashlar-agent ashlar-export-auth ashlar-nbd@v1")
+    m.run(1, "ashlar security rotate --no-wait")
+    number = shown(m, 1, "server remove host2")["id"]
+    wait_until("the new MDM", 60, m.path(4, "var/lib/ashlar/mdm/credentials").exists)
+    assert f"operation {number} is already removing" in refusal(m, 1, "ashlar server remove host2")
+    crash_mdm(m, 1)
+    wait_until("the removal", 120, lambda: shown(m, 1, f"operation show {number}")["state"] == "succeeded")
+
+    old = m.path(4, BACKUP).read_bytes()
+    m.run(1, "ashlar mdm recovery-key /var/lib/new.key --replace")
+    assert m.path(4, BACKUP).read_bytes() != old and shown(m, 1, "security status")["pending"]
+    m.destroy_mdms(1, 3, 4)
+    m.run(CLIENT, "systemctl start ashlar-agent ashlar-export-auth")
+    assert "needs the recovery key" in refusal(m, 1, f"{RESTORE} --apply")
+    assert m.run(1, "ashlar mdm restore --recovery-key /var/lib/new.key --apply").endswith("healthy")
+    assert sorted(row["name"] for row in shown(m, 1, "mdm list")["mdms"]) == ["host1", "host3", "host4"]
+    m.verify()
+
+
 def test_a_restore_without_the_recovery_key(m):
     wait_for_backups(m)
     m.destroy_mdms(1, 2, 3)

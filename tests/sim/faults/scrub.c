@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "tests/sim/faults/scrub.h"
 
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+
 #include <string.h>
 
 #include "common/base/hash.h"
@@ -92,16 +96,21 @@ static bool ended(struct sim_cluster *c)
 	return true;
 }
 
-static uint64_t differing(struct sim_cluster *c)
+/*
+ * Return: the differing blocks that were found since the counts in @seen, which it updates. A
+ * device counts from 0 when it is opened, and has no count once it is removed.
+ */
+static uint64_t newly_differing(struct sim_cluster *c, uint64_t *seen)
 {
 	struct sds_scrub_found found;
 	uint64_t n = 0;
 
 	for (unsigned i = 0; i < c->shape.sdss; i++)
-		for (unsigned d = 0; d < c->shape.disks; d++) {
+		for (unsigned d = 0; d < c->shape.disks; d++, seen++) {
 			sds_scrubbed(sim_owner(&c->sds[i], c->sds[i].device[d])->core,
 				     c->sds[i].device[d], 0, &found);
-			n += found.differing;
+			n += found.differing - (found.differing < *seen ? 0 : *seen);
+			*seen = found.differing;
 		}
 	return n;
 }
@@ -138,13 +147,17 @@ void scrub_once(struct sim_cluster *c)
 
 bool scrub_all(struct sim_cluster *c)
 {
-	uint64_t before = differing(c);
+	uint64_t *seen = ash_xcalloc((size_t)c->shape.sdss * c->shape.disks, sizeof(*seen));
+	uint64_t found;
 
+	newly_differing(c, seen);
 	scrub_once(c);
-	if (!c->w->failed && differing(c) != before)
+	found = c->w->failed ? 0 : newly_differing(c, seen);
+	free(seen);
+	if (found)
 		sim_fail(c->w, "copies",
 			 "a scrub found %llu blocks that differ between copies in sync",
-			 (unsigned long long)(differing(c) - before));
+			 (unsigned long long)found);
 	return !c->w->failed;
 }
 

@@ -230,6 +230,7 @@ static void caches_ready(struct sds_dev *dev, bool usable)
 	power_of(dev, power);
 	dev->store = sds_store_open(dev->s->port, dev_top_disk(dev), power, opened, dev);
 	sds_store_set_pedigree(dev->store, &dev->next_pedigree);
+	sds_store_follow(dev->store, dev->label.incarnation);
 	if (d)
 		sds_store_expect(dev->store, d->uuid);
 	dev->salvaged |= dev->cache.salvages || (dev->label.incompat & SDS_INCOMPAT_SALVAGE);

@@ -62,6 +62,11 @@ void sds_probe(struct ash_disk *disk, const uint8_t *system, bool identify,
  * labels of two devices fail the open with -ENOTUNIQ, before anything is written.
  */
 void sds_store_expect(struct sds_store *store, const uint8_t device_uuid[16]);
+/*
+ * Likewise: a probe has found @incarnation. The open exceeds it even if it can read only an older
+ * copy of the label, because the MDM takes a report of that incarnation for an outdated one.
+ */
+void sds_store_follow(struct sds_store *store, uint64_t incarnation);
 /* For the open: sets the store's label. @copies: both, as read with these results. */
 int sds_label_choose_expected(struct sds_store *store, const uint8_t *copies, int a_result,
 			      int b_result);

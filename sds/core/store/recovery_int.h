@@ -44,6 +44,7 @@ struct sds_recovery {
 	uint64_t next_seq, fw_last, sealed;
 	uint32_t digest;	      /* of the last block that was replayed */
 	struct ash_pedigree pedigree; /* of this open */
+	uint64_t probed_incarnation;  /* see sds_store_follow() */
 	uint64_t opening;	      /* the incarnation that wrote it; 0 = the format */
 	uint64_t not_counted;	      /* no block from there to next_seq did */
 	bool begun;		      /* the journal has its first block */

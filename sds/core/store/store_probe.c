@@ -10,7 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
 #include "sds/core/store/probe.h"
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 
 /* ------------------------------------------------------------ owners */
 
@@ -91,6 +91,11 @@ void sds_store_expect(struct sds_store *s, const uint8_t device_uuid[16])
 {
 	assert(s->recovery && !s->label.seq);
 	memcpy(s->label.label.device_uuid, device_uuid, 16);
+}
+
+void sds_store_follow(struct sds_store *s, uint64_t incarnation)
+{
+	s->recovery->probed_incarnation = incarnation;
 }
 
 static int unless_foreign(const struct sds_store *s, const uint8_t *copy, int result)

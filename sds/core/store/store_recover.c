@@ -142,6 +142,8 @@ static void label_known(struct sds_store *s)
 		finish(s, err);
 		return;
 	}
+	if (l->incarnation < s->recovery->probed_incarnation)
+		l->incarnation = s->recovery->probed_incarnation;
 	l->incarnation++;
 	l->pedigree = s->recovery->pedigree;
 	s->was_clean = l->clean;

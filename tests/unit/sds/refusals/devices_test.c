@@ -530,11 +530,44 @@ static void a_cache_that_lacks_memory_is_reported_and_tried_again(void **state)
 	assert_int_equal(cache_report()->state, PB__CACHE_STATE__CACHE_ACTIVE);
 }
 
+static int lose_first_label_after_probe(void *arg, const struct ash_disk_op *op)
+{
+	unsigned *reads = arg;
+
+	if (op->kind != ASH_DISK_READ || op->offset > SDS_LABEL_A_OFFSET)
+		return 0;
+	return ++*reads > 1 ? -EIO : 0;
+}
+
+static void an_open_exceeds_the_incarnation_that_the_probe_has_found(void **state)
+{
+	uint8_t older[ASH_BLOCK_BYTES];
+	uint64_t probed;
+	unsigned reads = 0;
+
+	server_add_device();
+	server_kill();
+	simdisk_peek(server.disk, SDS_LABEL_B_OFFSET, older);
+	server_restart();
+	server_run(2000);
+	probed = sds_store_label(sds_device_store(server.s, DEVICE_ID))->incarnation;
+	server_kill();
+	simdisk_poke(server.disk, SDS_LABEL_B_OFFSET, older);
+	simdisk_set_fault(server.disk, lose_first_label_after_probe, &reads);
+	server_restart();
+	server_run(200);
+	assert_true(reads > 1 && is_open());
+	assert_int_equal(sds_store_label(sds_device_store(server.s, DEVICE_ID))->incarnation,
+			 probed + 1);
+	simdisk_set_fault(server.disk, NULL, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		SERVER_TEST(an_order_overwrites_only_what_it_may),
 		SERVER_TEST(a_format_gives_way_to_a_later_one),
+		SERVER_TEST(an_open_exceeds_the_incarnation_that_the_probe_has_found),
 		SERVER_TEST(a_disk_that_is_not_the_devices_own_is_not_written),
 		SERVER_TEST(a_disk_is_not_opened_before_the_mdm_has_checked_it),
 		SERVER_TEST(a_replugged_disk_opens_as_if_its_host_had_booted),

@@ -200,7 +200,8 @@ static void local_failed(struct sds_op *op)
 	}
 	for (unsigned i = 0; i < op->change.slots; i++)
 		repl_cancel(&op->change.slot[i]);
-	if (sds_is_twin(op_layer(op)) || op->change.step[op->change.at].kind == SDS_STORE_STRIP) {
+	if (sds_is_twin(op_layer(op)) || op->change.step[op->change.at].kind == SDS_STORE_STRIP ||
+	    op->sop.too_early) {
 		op_finish(op, ASH_ST_RETRY); /* the store has changed nothing */
 		return;
 	}

@@ -287,6 +287,7 @@ struct sds_store_op {
 	bool first_only; /* out: WRITE/ZERO: all blocks were INHERIT before */
 	bool zero_only;	 /* out: WRITE/ZERO: all blocks were ZERO before */
 	bool small;	 /* out: it has changed a small chunk, or given one an extent */
+	bool too_early;	 /* out, with -EIO: nothing was changed, and it succeeds within a minute */
 	bool none_absent;
 	uint8_t primary_form; /* enum sds_form; SDS_FORM_AUTO for any other operation */
 	uint64_t node, chunk;

@@ -136,7 +136,8 @@ void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags)
 	ash_list_init(&x->fw);
 	x->ext = SDS_NONE;
 	x->io.d.buf_index = op->buf_index;
-	op->unknown = op->existed = op->first_only = op->zero_only = op->small = false;
+	op->unknown = op->existed = op->first_only = op->zero_only = op->small = op->too_early =
+		false;
 	op->bad_block = 0;
 	op->sums_seq = 0;
 	memset(op->unverified, 0, sizeof(op->unverified));

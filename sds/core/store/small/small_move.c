@@ -85,6 +85,7 @@ static void end(struct sds_store *s, struct sds_move *m, int status)
 	if (op->kind == SDS_STORE_WRITE || op->kind == SDS_STORE_ZERO)
 		sds_space_used(s, op->node, op->chunk);
 	op->bad_block = op->first_block;
+	op->too_early = status == -EBADMSG; /* see bears_damage() */
 	sds_op_done(s, op, status == -EBADMSG ? -EIO : status);
 }
 

@@ -110,6 +110,25 @@ static void allow_small_chunks(struct pair *p)
 	pair_set_layers(p, false);
 }
 
+static void a_last_replica_has_a_write_retried_until_its_chunk_can_grow(void **state)
+{
+	const uint32_t at = 100 * ASH_BLOCK_BYTES, bytes = SDS_SMALL_BLOCKS_MAX * ASH_BLOCK_BYTES;
+	struct pair *p = *state;
+	uint64_t offset;
+	uint8_t block_state;
+
+	allow_small_chunks(p);
+	pair_write(p, 8, 1, NEW);
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	assert_true(sds_store_block_offset(p->x->dev.store, HEAD, CHUNK, 8, &offset));
+	simdisk_medium_error(p->x->disk, offset);
+	assert_int_equal(pair_write_bytes(p, at, bytes, NEW), ASH_ST_RETRY);
+	sds_store_states(p->x->dev.store, HEAD, CHUNK, 100, 1, &block_state);
+	assert_int_equal(block_state, ASH_BLK_INHERIT);
+	p->x->w.port.turn_ns = p->x->w.now_ns += 51 * SEC;
+	assert_int_equal(pair_write_bytes(p, at, bytes, NEW), ASH_ST_OK);
+}
+
 static void a_merge_that_would_grow_a_chunk_pauses_without_room(void **state)
 {
 	struct pair *p = *state;
@@ -427,6 +446,7 @@ int main(void)
 		PAIR_TEST(a_merge_source_is_not_unsealed),
 		PAIR_TEST(a_chunk_is_not_unsealed_right_after_a_replica_has_left),
 		PAIR_TEST(a_last_replica_keeps_its_overlay_if_the_strip_is_refused),
+		PAIR_TEST(a_last_replica_has_a_write_retried_until_its_chunk_can_grow),
 		PAIR_TEST(a_merge_that_would_grow_a_chunk_pauses_without_room),
 		PAIR_TEST(a_resync_ends_at_a_malformed_hash),
 		PAIR_TEST(a_step_without_room_ends_also_while_a_join_is_in_flight),

@@ -530,6 +530,12 @@ static void a_cache_that_lacks_memory_is_reported_and_tried_again(void **state)
 	assert_int_equal(cache_report()->state, PB__CACHE_STATE__CACHE_ACTIVE);
 }
 
+/* The journal would tell the next open about this one. */
+static int write_only_first_label(void *arg, const struct ash_disk_op *op)
+{
+	return op->kind == ASH_DISK_WRITE && op->offset != SDS_LABEL_A_OFFSET ? -ENODEV : 0;
+}
+
 static int lose_first_label_after_probe(void *arg, const struct ash_disk_op *op)
 {
 	unsigned *reads = arg;
@@ -541,18 +547,21 @@ static int lose_first_label_after_probe(void *arg, const struct ash_disk_op *op)
 
 static void an_open_exceeds_the_incarnation_that_the_probe_has_found(void **state)
 {
-	uint8_t older[ASH_BLOCK_BYTES];
-	uint64_t probed;
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_label_full first;
 	unsigned reads = 0;
+	uint64_t probed;
 
 	server_add_device();
 	server_kill();
-	simdisk_peek(server.disk, SDS_LABEL_B_OFFSET, older);
+	simdisk_set_fault(server.disk, write_only_first_label, NULL);
 	server_restart();
-	server_run(2000);
-	probed = sds_store_label(sds_device_store(server.s, DEVICE_ID))->incarnation;
+	server_run(200);
 	server_kill();
-	simdisk_poke(server.disk, SDS_LABEL_B_OFFSET, older);
+	simdisk_peek(server.disk, SDS_LABEL_A_OFFSET, block);
+	assert_int_equal(sds_label_decode(block, &first), 0);
+	probed = first.label.incarnation;
+	assert_int_equal(probed, 2);
 	simdisk_set_fault(server.disk, lose_first_label_after_probe, &reads);
 	server_restart();
 	server_run(200);

@@ -324,7 +324,7 @@ void cli_name_objects(const struct cli_args *a, Pb__Admin *admin)
 }
 
 /*
- * The MDM answers so only while a purge makes progress. The merge of a large snapshot takes long,
+ * The MDM answers so only while a purge can proceed. The merge of a large snapshot takes long,
  * so that time counts only against a --timeout that was given.
  */
 static bool awaits_purge(const struct cli_args *a, const struct ash_error *err, uint64_t asked_ms)

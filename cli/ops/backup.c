@@ -74,11 +74,18 @@ static Pb__Reply *ask(const struct cli_args *a, const char *address, Pb__Request
 
 /* ---------------------------------------------------------------- backup */
 
+static int fail_to_write(const struct cli_args *a, int rv)
+{
+	struct ash_error err = ash_error_make(ASH_E_STATE, "cannot write %.300s: %s", cli_text(a, "out"),
+				     rv == -EINVAL ? "not a regular file" : strerror(-rv));
+
+	return cli_fail(a, &err);
+}
+
 static int write_backup(const struct cli_args *a, const Pb__BackupReply *backup,
 			const struct ash_map_file *file)
 {
 	const char *path = cli_text(a, "out");
-	struct ash_error err;
 	int rv;
 
 	if (!strcmp(path, "-")) {
@@ -86,11 +93,8 @@ static int write_backup(const struct cli_args *a, const Pb__BackupReply *backup,
 		return cli_written(a);
 	}
 	rv = ash_file_replace(path, file->data, file->bytes);
-	if (rv) {
-		err = ash_error_make(ASH_E_STATE, "cannot write %.300s: %s", path,
-				     rv == -EINVAL ? "not a regular file" : strerror(-rv));
-		return cli_fail(a, &err);
-	}
+	if (rv)
+		return fail_to_write(a, rv);
 	if (a->json)
 		return cli_show_json(
 			a, json_pack("{s:o, s:o, s:o, s:b}", "file", cli_json_text(path), "bytes",
@@ -116,6 +120,10 @@ int cli_mdm_backup(const struct cli_args *a)
 			"a backup is binary; redirect standard output and omit --json");
 		return cli_fail(a, &err);
 	}
+	/* The MDM counts the backup as taken once it has sent it. */
+	code = strcmp(cli_text(a, "out"), "-") ? ash_file_check_replace(cli_text(a, "out")) : 0;
+	if (code)
+		return fail_to_write(a, code);
 	req.r_case = PB__REQUEST__R_BACKUP;
 	req.backup = &body;
 	reply = ask(a, cli_text(a, "address"), &req, PB__REPLY__R_BACKUP, &err);

@@ -62,6 +62,7 @@ def test_an_agent_gets_every_change_but_no_secret(make_cluster, tmp_path):
 
 def test_status_asks_for_the_first_backup(make_cluster, tmp_path):
     c = make_cluster("--mdm", "1", "--pgs", "32")
+    assert "cannot write" in c.run("mdm", "backup", str(tmp_path / "missing" / "first")).stderr
     advice = re.search("never been backed up; run `ashlar (.*?)`", c.run("status").stdout)[1]
     assert c.status()["health"] == "ok" and "backed up" not in str(c.status())
     c.ashlar(*advice.replace("FILE", str(tmp_path / "first")).split())

@@ -76,8 +76,9 @@ static Pb__Reply *ask(const struct cli_args *a, const char *address, Pb__Request
 
 static int fail_to_write(const struct cli_args *a, int rv)
 {
-	struct ash_error err = ash_error_make(ASH_E_STATE, "cannot write %.300s: %s", cli_text(a, "out"),
-				     rv == -EINVAL ? "not a regular file" : strerror(-rv));
+	struct ash_error err =
+		ash_error_make(ASH_E_STATE, "cannot write %.300s: %s", cli_text(a, "out"),
+			       rv == -EINVAL ? "not a regular file" : strerror(-rv));
 
 	return cli_fail(a, &err);
 }

@@ -14,8 +14,8 @@ static struct snmp_row scalars(struct snmp_values *values, enum mib_group group)
 }
 
 /*
- * An index has 32 bits, and each recovery of the MDM starts the low bits of ids anew. The number of
- * recoveries therefore fills the index from bit 30 down, away from the ids that count up. A walk
+ * An index has 32 bits, and each recovery of the MDM restarts the low bits of the ids. The number
+ * of recoveries therefore fills the index from bit 30 down, away from the ids that count up. A walk
  * through snmpd skips the rows after the first index with bit 31.
  */
 static uint32_t index_of(uint64_t id)

@@ -108,7 +108,7 @@ void reader_init(struct snapshots *x);
 void reader_kick(struct snapshots *x);
 void reader_done(struct snapshots *x);
 
-/* These return false unless the pools have a retention, and no other slip is under way. */
+/* These return false unless the pools have a retention, and no other slip is running. */
 bool slip_snapshot(struct snapshots *x, struct snapshot *s);
 bool slip_volume(struct snapshots *x, uint64_t volume,
 		 void (*done)(struct snapshots *x, bool returned));

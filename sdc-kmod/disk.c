@@ -231,7 +231,7 @@ int ask_disk_map(struct ash_ctl_volume *v)
 	 */
 	set_bit(GD_SUPPRESS_PART_SCAN, &dev->disk->state);
 	atomic_inc(&alive);
-	err = device_add_disk(NULL, dev->disk, ask_sysfs_groups);
+	err = ask_disk_add(dev->disk, ask_sysfs_groups);
 	if (err)
 		goto no_add;
 	set_probing(dev, v->flags);

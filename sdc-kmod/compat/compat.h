@@ -16,6 +16,9 @@ extern const struct block_device_operations ask_disk_ops;
  * blk_mq_alloc_disk().
  */
 struct gendisk *ask_disk_alloc(struct blk_mq_tag_set *set, void *queuedata);
+struct attribute_group;
+/* As device_add_disk(), without its leak for a disk that has read queues. */
+int ask_disk_add(struct gendisk *disk, const struct attribute_group **groups);
 
 /* The tag set flag that enables request merging; 0 where merging is always on. */
 unsigned int ask_merge_flag(void);

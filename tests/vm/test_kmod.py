@@ -67,6 +67,11 @@ def test_200_volumes():
     run(("hypervisor.py", kmod.module()))
 
 
+@pytest.mark.full
+def test_mapping_cycles():
+    run(("mapping_cycles.py", kmod.module()), options=("--append", "slab_nomerge"))
+
+
 @pytest.mark.kasan_only
 def test_without_memory():
     run(("memory.py", kmod.module()), options=("--append", "kmemleak=on"))

@@ -9,6 +9,7 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
+import pytest
 import test_agents
 from containers import Container, sh
 from lib.env import BIN, ROOT
@@ -98,16 +99,18 @@ def test_a_broken_upgrade_stops_and_then_outlives_its_leaders(site: Site) -> Non
     ashlar(first, "wait healthy --timeout 1m")
 
 
-def test_the_agents_of_a_release_upgrade_their_servers(site: Site, releases: pathlib.Path) -> None:
-    old = sh(f"{ROOT}/tests/compat/build-release 0.5.0").strip()
+@pytest.mark.parametrize("version", ["0.5.0", "0.6.0"])
+def test_the_agents_of_a_release_upgrade_their_servers(site: Site, releases: pathlib.Path, version: str) -> None:
+    old = sh(f"{ROOT}/tests/compat/build-release {version}").strip()
     sh(f"{old}/deploy/make-release --build {old}/build --output {site.network.directory}/shared/old --format=deb "
        f"--no-console --sign-key {releases}/key")
     first, *_ = hosts = [site.add(release="old") for _ in range(3)]
     form_cluster(hosts)
-    assert {row["installed_version"] for row in agents(first).values()} == {"0.5.0-1"}
+    assert {row["installed_version"] for row in agents(first).values()} == {f"{version}-1"}
     with verified_io(first):
         ashlar(first, "upgrade start --release /srv/1 --settle 2 --wait")
-        assert "cluster-level" in ashlar(first, "system upgrade")["added"]
+        added = ashlar(first, "system upgrade")["added"]
+        assert "backup-logbook" in added and ("cluster-level" in added) == (version == "0.5.0")
     new = sh(f"dpkg-deb --field {releases}/1/*.deb Version").strip()
     assert [(row["installed_version"], row["needs_restart"]) for row in agents(first).values()] == [(new, [])] * 3
     ashlar(first, "wait healthy --timeout 1m")

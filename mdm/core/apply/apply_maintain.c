@@ -70,6 +70,22 @@ static struct ash_error in_maintenance(const Pb__Sds *sds)
 			      sds->name, sds->name);
 }
 
+/* Repeating the exit changes nothing, and waits for exactly the end that this check needs. */
+static struct ash_error other_in_maintenance(const Pb__Sds *sds)
+{
+	if (sds->maintenance_ends)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"SDS \"%s\" is still leaving maintenance, and only one fault unit at a time "
+			"may be in it; %swait with `ashlar sds exit-maintenance --sds %s --wait`, or "
+			"use --force",
+			sds->name, sds->up ? "" : "start it and ", sds->name);
+	return ash_error_make(ASH_E_IN_USE,
+			      "SDS \"%s\" is in maintenance, and only one fault unit at "
+			      "a time may be; end that first, or use --force",
+			      sds->name);
+}
+
 static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMaintain *c)
 {
 	const char *noun = mdm_kind_info((int)c->kind)->noun;
@@ -90,11 +106,7 @@ static struct ash_error enter_check(const struct mdm_state *st, const Pb__CmdMai
 			return in_maintenance(sds);
 		if (mdm_unit_of_sds(sds) != unit &&
 		    sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE && !c->force)
-			return ash_error_make(
-				ASH_E_IN_USE,
-				"SDS \"%s\" is in maintenance, and only one fault unit at "
-				"a time may be; end that first, or use --force",
-				sds->name);
+			return other_in_maintenance(sds);
 	}
 	if (!servers)
 		return ash_error_make(ASH_E_STATE, "%s \"%s\" has no SDS", noun, name);

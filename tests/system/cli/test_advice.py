@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The command that a refusal or a warning recommends is run as printed, and removes the obstacle."""
+import concurrent.futures
 import os
 import pathlib
 import re
@@ -99,6 +100,25 @@ def test_servers_and_disks(make_cluster, tmp_path):
     run(c, "wait rebalanced")
     wait_until("the end of the maintenance", 30, lambda: not warnings(c, "SDS_MAINTENANCE"))
     overcome(c, "sds set-fault-set sds2 fs1", "in fault set")
+
+
+def exits(cluster):
+    return sum(event["code"] == "MAINTENANCE_ENDS" for event in cluster.ashlar("event", "list")["events"])
+
+
+@pytest.mark.ci
+def test_maintenance_while_another_sds_is_leaving_it(make_cluster):
+    c = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "16")
+    run(c, "volume create db --size 8M", "sds enter-maintenance sds1 --wait")
+    c.control("kill", "sds1")
+    run(c, "sds exit-maintenance sds1")
+    message = refused(c, "sds", "enter-maintenance", "sds2")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        waiting = pool.submit(follow, c, message, "still leaving maintenance")
+        wait_until("the advice to be accepted", 30, lambda: waiting.done() or exits(c) == 2)
+        c.control("start", "sds1")
+        waiting.result()
+    run(c, "sds enter-maintenance sds2")
 
 
 @pytest.mark.full

@@ -85,6 +85,9 @@ static void instant(void **state)
 	assert_int_equal(maintain(&d, d.c.sds[0], PB__MAINTENANCE__MAINTENANCE_INSTANT, false),
 			 ASH_E_STATE);
 	assert_non_null(strstr(d.c.res.err.message, "still leaving maintenance"));
+	assert_int_equal(maintain(&d, d.c.sds[1], PB__MAINTENANCE__MAINTENANCE_INSTANT, false),
+			 ASH_E_IN_USE);
+	assert_non_null(strstr(d.c.res.err.message, "still leaving maintenance"));
 	assert_int_equal(work(&d, LONG_MS), held);
 	assert_int_equal(mdm_sds(d.c.st, d.c.sds[0])->maintenance, 0);
 	assert_false(mdm_sds(d.c.st, d.c.sds[0])->maintenance_ends);

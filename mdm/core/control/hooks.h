@@ -55,6 +55,10 @@ void service_levels_watch(struct mdm_service *svc);
 struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Drill *d);
 /* Fails if the rebuild would not fit, or if writes could get ENOSPC. Needs room_known(). */
 struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
+/* Whether a drill has taken devices of @pool, and gives them back if writes need them. */
+bool drill_has_borrowed(struct mdm_service *svc, const Pb__Pool *pool);
+/* Whether a stored drill has hit @pool. */
+bool drill_has_hit(const struct mdm_state *st, const Pb__Pool *pool);
 /* Reports. They do nothing while no drill runs. */
 void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report);
 void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,

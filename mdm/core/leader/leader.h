@@ -210,7 +210,8 @@ struct ledger_pool {
 	uint64_t remainders;	  /* of their sizes, for ash_thick_margin() */
 	uint64_t committed;	  /* @unwritten and the data */
 	uint64_t widened_version; /* of the map that raised @data_shards; 0: all is recoded */
-	uint64_t repaid_ns;	  /* when a rehearsal had given its space back; 0: not yet */
+	uint64_t repaid_ns;	  /* when a drill had given its space back; 0: not yet */
+	uint64_t moved_bytes, moved_ns; /* that its work has copied, as of its last progress */
 	uint32_t data_shards;
 	uint32_t short_pgs; /* with fewer replicas that hold data than the pool wants */
 	bool has_data, has_thick, overcommitted, spent_told;

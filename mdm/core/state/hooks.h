@@ -52,7 +52,6 @@ Pb__Drill *mdm_drill_running(const struct mdm_state *st);
 /* For a restored state. */
 bool mdm_drills_valid(const struct mdm_state *st);
 bool mdm_drill_hits(const Pb__Drill *d, const Pb__Device *dev);
-bool mdm_drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool);
 /* The running drill, if it is a rehearsal that is copying or dropping its copies; else NULL. */
 const Pb__Drill *mdm_rehearsal_running(const struct mdm_state *st);
 /* See pb.Device.rehearsed. */

@@ -529,6 +529,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->gathering_backlog = st.gathering_backlog;
 		space_report(dev, d, slow);
 		d->refused = dev->refused;
+		d->awaited_room = dev->awaited_room;
 		d->incarnation = dev->label.incarnation;
 		d->label_seq = sds_store_label(dev->store)->durable_seq;
 		d->changed_seq = st.changed_seq;

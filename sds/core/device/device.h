@@ -163,8 +163,9 @@ struct sds_dev {
 	uint32_t table_parts;	      /* of @parts, those in migration tables */
 	struct dev_space space;
 	struct dev_accounts accounts;
-	uint64_t refused; /* writes that found no room, since it was opened */
-	uint64_t listed;  /* extents in use when the MDM was told of which volumes */
+	uint64_t refused;      /* writes that found no room, since it was opened */
+	uint64_t awaited_room; /* see pb.DeviceStats */
+	uint64_t listed;       /* extents in use when the MDM was told of which volumes */
 	uint64_t found_ns, retry_ns;
 	unsigned tries;
 	bool strays_due, strays_later; /* stray.c: look for some; some cannot be freed yet */
@@ -324,6 +325,8 @@ static inline bool share_applies(const struct sds_dev *dev)
 }
 /* The room function of the store of device @arg. UINT64_MAX: no limit applies. */
 uint64_t share_room(void *arg, enum sds_space_class class);
+/* The share of the pool into which @vtree is migrating, if that is another one and full. */
+const Pb__PoolShare *share_full_goal(const struct sds_dev *dev, uint64_t vtree);
 /* What only the primary checks before a thin volume allocates. Return: a status. */
 uint16_t share_admits_write(struct sds_dev *dev, uint64_t vtree);
 

@@ -166,7 +166,7 @@ uint64_t share_room(void *arg, enum sds_space_class class)
 }
 
 /* The devices of its source cannot count what a migrating vtree adds to its goal. */
-static const Pb__PoolShare *full_goal(const struct sds_dev *dev, uint64_t vtree)
+const Pb__PoolShare *share_full_goal(const struct sds_dev *dev, uint64_t vtree)
 {
 	const Pb__HeartbeatReply *all = dev->s->shares;
 
@@ -179,7 +179,7 @@ static const Pb__PoolShare *full_goal(const struct sds_dev *dev, uint64_t vtree)
 
 uint16_t share_admits_write(struct sds_dev *dev, uint64_t vtree)
 {
-	const Pb__PoolShare *goal = full_goal(dev, vtree);
+	const Pb__PoolShare *goal = share_full_goal(dev, vtree);
 
 	ASH_COVER_IF("other_pool_limits_growth", goal != NULL);
 	if (goal) /* its purge may make room; one in this pool would not */

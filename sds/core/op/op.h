@@ -551,10 +551,11 @@ bool replica_waited_enough(const struct sds_op *op, uint64_t now);
 
 /* starve.c */
 /*
- * The change finds no room. @has_barrier: the pool that lacks it has one, with a claim.
+ * The change finds no room. @share: of the pool that lacks it, or NULL. @has_barrier: that pool has
+ * one, with a claim.
  * Return: the status for its client, RETRY or NOSPACE.
  */
-uint16_t starve_refuse(struct sds_op *op, bool has_barrier);
+uint16_t starve_refuse(struct sds_op *op, const Pb__PoolShare *share, bool has_barrier);
 /* Every replica has found room for it. */
 void starve_admit(struct sds_op *op);
 

@@ -274,8 +274,9 @@ static uint64_t other_refusing_pool(const struct sds_op *op)
 /* @other: as above. Only that pool's barrier or purge can end the wait of such a write. */
 static void refuse(struct sds_op *op, uint64_t other)
 {
-	const Pb__PoolShare *share = other ? share_of(op->s, other) : NULL;
-	uint16_t status = starve_refuse(op, other ? share && share->claim : op->dev->space.claim);
+	const Pb__PoolShare *share = other ? share_of(op->s, other) : op->dev->space.share;
+	uint16_t status =
+		starve_refuse(op, share, other ? share && share->claim : op->dev->space.claim);
 	/* No other report tells the MDM that the storage below the device is full. */
 	bool needs_purge = op->dev->space.claim && op->change.local_status == -ENOSPC;
 	bool purges_in_vain = other && op->dev->space.claim;
@@ -591,9 +592,11 @@ static uint16_t admit_extent(struct sds_op *op)
 	if (!vol || is_unsealing(op))
 		return ASH_ST_OK;
 	if (is_receiving(vol) && !space_admits(op->dev, SDS_SPACE_RECEIVING))
-		return starve_refuse(op, op->dev->space.claim);
+		return starve_refuse(op, op->dev->space.share, op->dev->space.claim);
 	status = vol->thin ? share_admits_write(op->dev, vol->vtree) : ASH_ST_OK;
-	return status == ASH_ST_NOSPACE ? starve_refuse(op, false) : status;
+	if (status != ASH_ST_NOSPACE)
+		return status;
+	return starve_refuse(op, share_full_goal(op->dev, vol->vtree), false);
 }
 
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))

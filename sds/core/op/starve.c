@@ -28,7 +28,7 @@ static bool note_refusal(struct sds_starvation *clock, uint64_t now, uint64_t pa
 	return now - clock->since_ns >= patience_ms * MS;
 }
 
-uint16_t starve_refuse(struct sds_op *op, bool has_barrier)
+uint16_t starve_refuse(struct sds_op *op, const Pb__PoolShare *share, bool has_barrier)
 {
 	const struct sds_seal_events *events = op->s->seal_events;
 	uint64_t now = op->s->port->turn_ns, patience_ms = PATIENCE_MS;
@@ -39,9 +39,11 @@ uint16_t starve_refuse(struct sds_op *op, bool has_barrier)
 	/* A barrier withholds space for a command that may never commit. */
 	if (has_barrier)
 		return ASH_ST_RETRY;
-	/* The leader ends the rehearsal that has the space. */
-	if (op->dev->space.share && op->dev->space.share->lent && op->s->mdm_since_ns)
+	/* The count makes the leader end the drill that has the space, also after an election. */
+	if (share && share->lent && now < op->s->mdm_answered_ns + PATIENCE_MS * MS) {
+		op->dev->awaited_room++;
 		return ASH_ST_RETRY;
+	}
 	/* The device may have given up during an earlier shortage, which writes have outlived. */
 	if (!events->starved(op->pg, sds_twin_layer(op_layer(op))))
 		patience_ms = events->under_pressure(op->pg) ? EXHAUSTED_MS : 0;

@@ -207,6 +207,11 @@ bool drill_is_near(void)
 	return ash_drill_is_near(w.cli->reply->query, why, sizeof(why));
 }
 
+bool is_lent(void)
+{
+	return svc_pool(w.d.svc, w.d.c.pool)->ledger.share->lent;
+}
+
 int setup(void **state)
 {
 	Pb__SdcRegister reg = PB__SDC_REGISTER__INIT;

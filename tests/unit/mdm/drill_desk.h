@@ -48,6 +48,7 @@ void assert_says(const char *text, const char *part);
 void kill_server(unsigned i);
 void change_leader(void);
 bool drill_is_near(void);
+bool is_lent(void);
 int setup(void **state);
 int teardown(void **state);
 

@@ -498,9 +498,37 @@ static void bad_specs_are_refused(void **state)
 	assert_int_equal(start(trial_of(fault_set_spec())), ASH_E_UNSUPPORTED);
 }
 
+static void writes_wait_for_a_start_command_only_as_long_as_the_drill(void **state)
+{
+	Pb__DrillSpec spec = cued();
+
+	spec.outage_s = 10;
+	spec.patience_s = 100;
+	inject(spec);
+	stop_servers();
+	await_cue(CUE(START));
+	assert_int_equal(tell(OP(RESTORED)), 0);
+	for (unsigned ms = 0; ms < 90000; ms += STEP_MS)
+		attend();
+	assert_true(is_lent());
+	await_state(STATE(VERIFYING));
+	pass(1000);
+	assert_false(is_lent());
+}
+
+static void writes_wait_for_the_space_of_a_rebalance_trial(void **state)
+{
+	assert_int_equal(start(rebalance_trial()), 0);
+	await_state(STATE(OUTAGE));
+	attend();
+	assert_true(is_lent());
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		TEST(writes_wait_for_a_start_command_only_as_long_as_the_drill),
+		TEST(writes_wait_for_the_space_of_a_rebalance_trial),
 		TEST(the_outage_lasts_until_the_rebuild_is_complete),
 		TEST(a_command_that_stops_nothing_fails_it),
 		TEST(a_slow_stop_command_does_not),

@@ -241,6 +241,81 @@ static void the_fault_ends_before_a_rebuild_that_no_longer_fits(void **state)
 	}
 }
 
+static void writes_wait_until_the_target_is_back(void **state)
+{
+	assert_false(is_lent());
+	begin_outage(fault_set_spec());
+	assert_true(is_lent());
+	change_leader();
+	pass(2000);
+	assert_true(is_lent());
+	assert_int_equal(tell(OP(ABORT)), 0);
+	assert_true(is_lent());
+	w.copying = false; /* the resync takes nobody's space */
+	pass(2000);
+	assert_false(is_lent());
+}
+
+/* The storage below a device may be full, of which the figures show nothing. */
+static void a_write_that_waits_ends_the_fault(void **state)
+{
+	begin_outage(fault_set_spec());
+	desk_servers[1].stats.awaited_room++;
+	pass(800);
+	assert_int_equal(w.token[0], 0);
+	assert_says(newest()->abort_reason, "nearly full");
+}
+
+static void no_write_waits_for_a_target_that_has_died(void **state)
+{
+	begin_outage(fault_set_spec());
+	kill_server(0);
+	pass(3000);
+	assert_true(is_lent());
+	pass(12000);
+	assert_false(is_lent());
+}
+
+/* The drill ends with all replicas on the other devices, and none has moved back yet. */
+static void abort_after_the_rebuild(void)
+{
+	Pb__DrillSpec spec = fault_set_spec();
+
+	spec.outage_s = 600;
+	begin_outage(spec);
+	while (!ash_drill_phase(newest(), PHASE(REBUILT))) {
+		assert_int_equal(newest()->state, STATE(OUTAGE));
+		pass(1000);
+	}
+	w.copying = false;
+	assert_int_equal(tell(OP(ABORT)), 0);
+	pass_until(STATE(PASSED), 10);
+	pass(10000);
+	assert_true(is_lent());
+}
+
+static void writes_wait_until_the_replicas_have_moved_back(void **state)
+{
+	abort_after_the_rebuild();
+	change_leader();
+	pass(10000);
+	assert_true(is_lent());
+	w.copying = true;
+	pass(30000);
+	assert_false(is_lent());
+}
+
+static void no_write_waits_for_a_rebalance_that_is_stuck(void **state)
+{
+	abort_after_the_rebuild();
+	pass(40000);
+	desk_servers[1].stats.rebalance_bytes += 1 << 20;
+	pass(40000);
+	assert_true(is_lent());
+	pass(25000);
+	assert_false(is_lent());
+}
+
 static int add_thick_volume(const char *name, uint64_t mib)
 {
 	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
@@ -291,6 +366,7 @@ static void a_filling_pool_aborts_a_drill_with_commands_unless_it_was_forced(voi
 		pass(800);
 		assert_int_equal(newest()->state, STATE(OUTAGE));
 		assert_int_equal(!strstr(newest()->abort_reason, "nearly full"), forced);
+		assert_int_equal(is_lent(), !forced);
 		assert_int_equal(tell(OP(FINISH)), 0);
 	}
 }
@@ -540,6 +616,11 @@ int main(void)
 		TEST(no_fault_follows_a_plan_that_has_become_untrue),
 		TEST(a_device_drill_has_no_grace_period_to_rely_on),
 		TEST(the_fault_ends_before_the_pool_is_full),
+		TEST(writes_wait_until_the_target_is_back),
+		TEST(a_write_that_waits_ends_the_fault),
+		TEST(no_write_waits_for_a_target_that_has_died),
+		TEST(writes_wait_until_the_replicas_have_moved_back),
+		TEST(no_write_waits_for_a_rebalance_that_is_stuck),
 		TEST(the_fault_ends_before_a_rebuild_that_no_longer_fits),
 		TEST(a_request_that_needs_the_space_of_the_target_ends_the_fault),
 		TEST(a_filling_pool_aborts_a_drill_with_commands_unless_it_was_forced),

@@ -342,11 +342,6 @@ static void a_filling_target_ends_it(void **state)
 	assert_says(newest()->abort_reason, "nearly full");
 }
 
-static bool is_lent(void)
-{
-	return svc_pool(w.d.svc, w.d.c.pool)->ledger.share->lent;
-}
-
 static void writes_wait_for_its_space_only_until_that_is_back(void **state)
 {
 	assert_false(is_lent());

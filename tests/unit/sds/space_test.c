@@ -269,7 +269,8 @@ static void a_barrier_holds_until_the_promise_replaces_it(void **state)
 	assert_int_equal(share_admits_write(&x->dev, 0), ASH_ST_RETRY);
 	x->s.mdm_since_ns = 0;
 	assert_int_equal(share_admits_write(&x->dev, 0), ASH_ST_OK);
-	assert_int_equal(starve_refuse(&write, x->dev.space.claim), ASH_ST_RETRY);
+	assert_int_equal(starve_refuse(&write, x->dev.space.share, x->dev.space.claim),
+			 ASH_ST_RETRY);
 
 	share.barrier = share.claim = 0;
 	share.barrier_version = ash_map_version(x->s.map) + 2;
@@ -279,6 +280,40 @@ static void a_barrier_holds_until_the_promise_replaces_it(void **state)
 		assert_int_equal(sds_store_floor(x->dev.store, SDS_SPACE_REPAIR), 12);
 		map_volume(x, PGS, 20);
 	}
+	side_free(x);
+}
+
+static bool no_seal_helps(struct sds_pg *pg, uint64_t layer)
+{
+	return false;
+}
+
+static bool no_pressure(const struct sds_pg *pg)
+{
+	return false;
+}
+
+static void a_write_waits_for_lent_space_through_an_election(void **state)
+{
+	const struct sds_seal_events events = {.starved = no_seal_helps,
+					       .under_pressure = no_pressure};
+	Pb__PoolShare share = share_of_mib(20), other = share;
+	struct side *x = side_with_data();
+	struct sds_op write = {.s = &x->s, .dev = &x->dev, .ses = (void *)x};
+	const struct sds_seal_events *before = x->s.seal_events;
+
+	x->s.seal_events = &events;
+	share.lent = true;
+	hear(x, share);
+	x->s.mdm_since_ns = 0;
+	x->s.mdm_answered_ns = x->s.port->turn_ns;
+	assert_int_equal(starve_refuse(&write, &other, false), ASH_ST_NOSPACE);
+	x->s.port->turn_ns += 29 * SEC;
+	assert_int_equal(starve_refuse(&write, &share, false), ASH_ST_RETRY);
+	x->s.port->turn_ns += SEC;
+	assert_int_equal(starve_refuse(&write, &share, false), ASH_ST_NOSPACE);
+	assert_int_equal(x->dev.awaited_room, 1);
+	x->s.seal_events = before;
 	side_free(x);
 }
 
@@ -396,6 +431,7 @@ int main(void)
 		cmocka_unit_test(entries_are_filed_again_when_their_pg_or_kind_changes),
 		cmocka_unit_test(without_a_share_the_spare_stays_free),
 		cmocka_unit_test(a_barrier_holds_until_the_promise_replaces_it),
+		cmocka_unit_test(a_write_waits_for_lent_space_through_an_election),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(queued_writes_of_a_rebuild_leave_the_thick_space),
 		cmocka_unit_test(a_new_replica_leaves_the_seal_reserve_if_not_all_replicas_fit),

@@ -23,8 +23,7 @@
 #define BLOCKED_MS 10000    /* of a rebuild that cannot go on */
 #define BLOCKED_END_MS 4000 /* the same at the end of the outage; as for NO_PLACE */
 #define ROOM_MS 100
-#define RETURN_MS 60000	    /* for the targets to come back */
-#define RETURN_SOON_MS 5000 /* the same after a real failure, which may have hit them */
+#define RETURN_SOON_MS 5000 /* for the targets after a real failure, which may have hit them */
 
 /* ---------------------------------------------------------------- the working copy */
 
@@ -346,7 +345,7 @@ static void watch_room(struct mdm_service *svc, struct drill_run *r)
 		r->blocked_ns = r->blocked_ns ?: r->tick_ns;
 	else
 		r->blocked_ns = 0;
-	pool = r->lacked_room ? NULL : drill_find_filling_pool(svc, r->d);
+	pool = r->lacked_room ? NULL : drill_find_filling_pool(svc, r);
 	if (!pool)
 		return;
 	snprintf(why, sizeof(why), "storage pool \"%s\" is nearly full without the target",
@@ -502,8 +501,8 @@ static void in_recovery(struct mdm_service *svc, struct drill_run *r, bool failu
 	} else if (failure) {
 		if (!back && age_ms < RETURN_SOON_MS)
 			return;
-	} else if (!back && age_ms >= RETURN_MS && (!s->cued || is_abandoned(r))) {
-		problem(r, "the target did not return within %d s", RETURN_MS / 1000);
+	} else if (!back && age_ms >= DRILL_RETURN_MS && (!s->cued || is_abandoned(r))) {
+		problem(r, "the target did not return within %d s", DRILL_RETURN_MS / 1000);
 	} else if (age_ms >= s->patience_s * 1000ull) {
 		problem(r, "the data was not in sync %u s after the fault had ended",
 			s->patience_s);

@@ -473,6 +473,8 @@ void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,
 	    r->d->state == MDM_DRILL_STATE(OUTAGE) &&
 	    !mdm_drill_hits(r->d, mdm_device(svc->st, now->device)))
 		r->bad_device = now->device;
+	if (now->awaited_room > old->awaited_room && r->d->state == MDM_DRILL_STATE(OUTAGE))
+		r->awaiting_pool = mdm_device(svc->st, now->device)->pool;
 }
 
 /* ---------------------------------------------------------------- the tick */

@@ -2,7 +2,8 @@
 /*
  * A drill must not cost an application ENOSPC. The ledger limits each
  * device by the replicas that it holds; once the target counts as lost, the pool's capacity shrinks
- * to what the others can hold (docs/internals/capacity.md).
+ * to what the others can hold (docs/internals/capacity.md). A writer can fill any margin before an
+ * abort takes effect, so writes without room wait for the target (pb.PoolShare.lent).
  */
 #include <stdio.h>
 #include <sys/param.h>
@@ -264,13 +265,60 @@ static bool is_filling(struct mdm_service *svc, const Pb__Drill *d, const Pb__Po
 	return false;
 }
 
-const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d)
+/*
+ * A waiting write ends the fault even if the figures show room, as they do when the storage below a
+ * device is full. If its volume is migrating, its primary may be in another pool.
+ */
+const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const struct drill_run *r)
 {
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		if (mdm_drill_hits_pool(svc->st, d, pool->id) && is_filling(svc, d, pool) &&
-		    can_grow(svc->st, pool))
+	const Pb__Pool *awaited = NULL;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (!mdm_drill_hits_pool(svc->st, r->d, pool->id))
+			continue;
+		if (pool->id == r->awaiting_pool ||
+		    (is_filling(svc, r->d, pool) && can_grow(svc->st, pool)))
 			return pool;
-	return NULL;
+		awaited = r->awaiting_pool ? pool : NULL;
+	}
+	return awaited;
+}
+
+/* A server that commands have switched off may take minutes to start. */
+static bool expects_target(const struct drill_run *r)
+{
+	const Pb__DrillSpec *s = r->d->spec;
+
+	return ash_drill_since_ms(r->d, MDM_DRILL_PHASE(REJOIN)) <
+	       (s->builtin ? DRILL_RETURN_MS : s->patience_s * 1000ull);
+}
+
+bool drill_has_borrowed(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct drill_run *r = drill_current(svc);
+
+	if (!r || r->lacked_room || !mdm_drill_hits_pool(svc->st, r->d, pool->id))
+		return false;
+	if (ash_drill_rehearses_loss(r->d->spec))
+		return mdm_rehearsal_running(svc->st) &&
+		       !svc_pool(svc, pool->id)->work[SVC_REBUILD].left;
+	if (r->d->state != MDM_DRILL_STATE(RECOVERING))
+		return r->d->state == MDM_DRILL_STATE(OUTAGE);
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && mdm_drill_hits(r->d, dev) &&
+		    !(mdm_device_usable(svc->st, dev) && ledger_counts_on(svc, dev)))
+			return expects_target(r);
+	return false;
+}
+
+bool drill_has_hit(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	const Pb__Drills *all = mdm_drills(st);
+
+	for (size_t i = 0; i < all->n_drills; i++)
+		if (mdm_drill_hits_pool(st, all->drills[i], pool->id))
+			return true;
+	return false;
 }
 
 /* Whether @cmd fits with the target, but would be refused or starve thin volumes without it. */

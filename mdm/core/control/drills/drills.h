@@ -14,6 +14,7 @@
 #include "mdm/core/state/drills/drills.h"
 
 #define DRILL_SETTLE_S 10	      /* after the baseline, for reports that are missing */
+#define DRILL_RETURN_MS 60000	      /* for the targets to come back */
 #define DRILL_BY_SCHEDULE "schedule:" /* begins pb.Drill.started_by */
 
 /* The redundancy of the pools that hold data, as of map @version. */
@@ -78,6 +79,7 @@ struct drill_run {
 	uint64_t blocked_chunks;      /* of the view at the last look */
 	uint64_t harmed_ms;	      /* when data was last unavailable, or possibly so */
 	uint64_t bad_device;	      /* a survivor that has reported a new read error */
+	uint64_t awaiting_pool;	      /* of a primary at which a write has waited for room */
 	uint32_t rebuilding;	      /* of the view before */
 	Pb__DrillCue cue;
 	bool unsaved, inherited;
@@ -135,8 +137,8 @@ const Pb__MdmMember *drill_lost_member(struct mdm_service *svc);
 
 /* The figures that an outlook needs. */
 Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool);
-/* A pool that @d hits, and in which writes are about to get ENOSPC; NULL if there is none. */
-const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d);
+/* A pool that the drill hits, and in which writes lack room or are about to; else NULL. */
+const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const struct drill_run *r);
 /* A pool in which @cmd needs the space of the targets; NULL if there is none. */
 const Pb__Pool *drill_find_needed_pool(struct mdm_service *svc, const Pb__Drill *d,
 				       const Pb__Command *cmd);

@@ -8,15 +8,16 @@
 #include "common/base/pb.h"
 #include "common/map/replication/replication.h"
 #include "common/map/thick.h"
+#include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/pg_usage.h"
 #include "mdm/core/control/sealing/holder_space.h"
-#include "mdm/core/state/hooks.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sums.h"
 
 #define UPDATE_MS 250
+#define STUCK_MS 60000 /* without a copied byte, after which no write waits for a rebalance */
 
 uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pgs, uint64_t claim)
 {
@@ -87,21 +88,61 @@ static uint64_t inbound_growth(const struct mdm_state *st, const Pb__PoolShare *
 }
 
 /*
- * A writer can fill any margin before the leader has aborted a rehearsal. Afterwards, a primary
- * must not fail a write that a secondary has refused under the smaller share.
+ * Whether a device has more replicas than it could hold once they have filled their shares. Without
+ * a spare, even a balanced pool has one too many on some devices, so that needs a pending move.
  */
-static bool is_lent(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_pool *p,
+static bool is_crowded(struct mdm_service *svc, const Pb__Pool *pool, uint64_t pg_bytes)
+{
+	uint64_t uneven_bytes = svc_pool(svc, pool->id)->work[SVC_REBALANCE].left ? 0 : pg_bytes;
+
+	groups_count(svc);
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = svc_dev(svc, dev->id);
+		uint64_t pgs =
+			d->ledger.pgs[ASH_REPLICA_IN_SYNC] + d->ledger.pgs[ASH_REPLICA_BUILDING];
+
+		if (dev->pool == pool->id && mdm_device_usable(svc->st, dev) &&
+		    pgs * pg_bytes + d->stats.stray_bytes >
+			    dev->capacity / 100 * (100 - ASH_MOVING_PCT) + uneven_bytes)
+			return true;
+	}
+	return false;
+}
+
+/* The replicas that a drill has had rebuilt take the others' space until they have moved back. */
+static bool is_moving_back(struct mdm_service *svc, const Pb__Pool *pool,
+			   const struct ledger_limits *l, uint64_t now)
+{
+	const struct svc_work *work = svc_pool(svc, pool->id)->work;
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t bytes = work[SVC_REBUILD].bytes + work[SVC_REBALANCE].bytes;
+
+	if (!p->moved_ns || bytes > p->moved_bytes)
+		p->moved_ns = now;
+	p->moved_bytes = bytes;
+	return (work[SVC_REBUILD].left || work[SVC_REBALANCE].left) && !l->lost_replicas &&
+	       now < p->moved_ns + STUCK_MS * SVC_MS && is_crowded(svc, pool, l->pg_bytes);
+}
+
+/*
+ * Writes wait for the space that a drill has taken. Afterwards, a primary must not fail a write
+ * that a secondary has refused under the smaller share. A new leader assumes the worst.
+ */
+static bool is_lent(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
 		    uint64_t now)
 {
-	const Pb__Drill *d = mdm_rehearsal_running(svc->st);
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 
-	if (d && mdm_drill_hits_pool(svc->st, d, pool->id) &&
-	    !svc_pool(svc, pool->id)->work[SVC_REBUILD].left) {
+	if (drill_has_borrowed(svc, pool)) {
+		p->repaid_ns = p->moved_ns = 0;
+		return true;
+	}
+	if (p->share ? !p->share->lent : !drill_has_hit(svc->st, pool))
+		return false;
+	if (!ledger_of(svc)->known || is_moving_back(svc, pool, l, now)) {
 		p->repaid_ns = 0;
 		return true;
 	}
-	if (!p->share || !p->share->lent)
-		return false;
 	p->repaid_ns = p->repaid_ns ?: now;
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		if (sds->up && sds->domain == pool->domain &&
@@ -121,7 +162,7 @@ static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 	share->pool = pool->id;
 	a = ledger_account_if(svc, pool, &(struct ledger_what_if){0}, share);
 	count_devices(svc, share);
-	share->lent = is_lent(svc, pool, p, now);
+	share->lent = is_lent(svc, pool, &a.limits, now);
 	p->share = share;
 	p->has_data = ledger_has_data(svc->st, pool);
 	p->capacity = share->capacity;

@@ -31,6 +31,7 @@ Pb__Policy *mdm_drill_trial_policy(const Pb__Drill *d, uint64_t pool);
 int mdm_drill_target_kind(Pb__DrillKind kind);
 /* Whether @d takes the whole SDS away. */
 bool mdm_drill_hits_sds(const Pb__Drill *d, uint64_t sds);
+bool mdm_drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool);
 bool mdm_drill_met_failure(const Pb__Drill *d);
 /* Whether the running drill @d explains the event or health reason @code about @object. */
 bool mdm_drill_causes(const struct mdm_state *st, const Pb__Drill *d, const char *code,

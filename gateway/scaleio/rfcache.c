@@ -4,9 +4,15 @@
  * A switch attaches or detaches the devices in its scope, and is on while any of them is attached.
  * Write-back caches have no counterpart in ScaleIO, so the API neither shows nor changes them.
  */
+#include <time.h>
+
 #include "common/base/clean.h"
+#include "common/base/clock.h"
 #include "common/map/media.h"
 #include "gateway/scaleio/scaleio_int.h"
+
+#define RELEASE_WAIT_NS 20000000000ull
+#define POLL_NS 100000000
 
 static bool is_rfcache(const Pb__Cache *cache)
 {
@@ -174,6 +180,32 @@ static bool switch_cache(struct api_call *c, const Pb__Cache *cache, bool on,
 	return ok;
 }
 
+static bool is_releasing(const struct gw_view *view, uint64_t owner)
+{
+	GW_EACH(view, GW_KIND(DEVICE), o) {
+		const Pb__Device *d = o->pb;
+
+		if (d->cache && !d->cache->mode && !d->cache->bound &&
+		    gw_view_belongs(view, GW_KIND(DEVICE), o, owner))
+			return true;
+	}
+	return false;
+}
+
+/* A detached device keeps its share until its SDS has released it, and cannot be attached again. */
+static void wait_until_released(struct api_call *c, uint64_t owner)
+{
+	uint64_t deadline = ash_clock_ns() + RELEASE_WAIT_NS;
+
+	while (ash_clock_ns() < deadline && api_reload(c->r)) {
+		if (!is_releasing(c->r->view, owner))
+			return;
+		nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+	}
+	gw_set_text(c->result, "note",
+		    "an SDS has not released its cache yet; it can be enabled again after that");
+}
+
 bool api_switch_rfcache(struct api_call *c)
 {
 	bool on = api_number(c, c->action->params[0].key), ok = true;
@@ -182,7 +214,10 @@ bool api_switch_rfcache(struct api_call *c)
 	GW_EACH_IN(caches(c->r), o)
 		ok = ok && switch_cache(c, o->pb, on, &handled);
 	ash_htab_done(&handled);
-	return ok && api_store(c);
+	ok = ok && api_store(c);
+	if (ok && !on)
+		wait_until_released(c, c->object->id);
+	return ok;
 }
 
 static const struct api_action actions[] = {

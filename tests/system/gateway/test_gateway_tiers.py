@@ -82,6 +82,9 @@ def test_flash_cache(cluster, api, scli):
     wait_for_users(0)
     scli("--enable_sds_rfcache --sds_name sds2")
     wait_for_users(1)
+    for action in ("disableRfcache", "enableRfcache") * 5:  # no pause in which the SDS could release its share
+        api.act("Sds", sds, action)
+    wait_for_users(1)
     scli(f"--remove_sds_rfcache_device --sds_name sds2 --rfcache_device_path {path}")
     assert api.all("RfcacheDevice") == []
 

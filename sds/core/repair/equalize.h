@@ -41,15 +41,22 @@ struct sds_redo_job {
 	struct sds_preq fetch;
 };
 
+/* Each kind has its own limit, so that jobs that wait for the rebuild policy delay no others. */
+enum equalize_slot {
+	EQUALIZE_FOREGROUND, /* begun for an operation */
+	EQUALIZE_URGENT,     /* for the replica that will end its PG's dependence on one disk */
+	EQUALIZE_PACED,	     /* for any other catch-up or resync */
+};
+
 struct sds_equalizer {
 	struct sds_sync sync; /* sync.pg NULL: free */
 	enum equalize_task task;
 	enum equalize_stage stage;
 	struct sds_chunk_use ordered; /* as it is to be recorded */
 	struct sds_chunk_use use;     /* what is compared */
-	bool background;	      /* begun by the catch-up or by a resync */
-	bool deferred;		      /* the pass has left out a difference */
-	uint64_t asked_ns;	      /* of EQUALIZE_ASKING */
+	enum equalize_slot slot;
+	bool deferred;	   /* the pass has left out a difference */
+	uint64_t asked_ns; /* of EQUALIZE_ASKING */
 	struct sds_preq layers;
 	struct sds_redo_job redo;
 };

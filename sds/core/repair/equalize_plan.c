@@ -6,11 +6,16 @@
 #include "sds/core/op/chunk_layers.h"
 #include "sds/core/repair/equalize.h"
 
-/* So that a slow disk does not take all of them, nor the catch-up those of a disk. */
-#define PER_DEVICE 16U
-#define BACKGROUND_PER_DEVICE 4U
-#define BACKGROUND_MAX (EQUALIZERS_MAX / 2)
 #define SKIPS_MAX 256U /* owed ranges that need no job, at a time */
+
+/* So that a slow disk does not take all of them, nor the catch-up those of a disk. */
+static const struct {
+	unsigned per_device, total;
+} slots[] = {
+	[EQUALIZE_FOREGROUND] = {16, EQUALIZERS_MAX},
+	[EQUALIZE_URGENT] = {4, EQUALIZERS_MAX / 4},
+	[EQUALIZE_PACED] = {4, EQUALIZERS_MAX / 2},
+};
 
 static const struct sds_chunk_use no_chunk;
 
@@ -35,21 +40,43 @@ static struct sds_equalizer *find_job(const struct sds_pg *pg, const struct sds_
 	return NULL;
 }
 
-static bool has_room(const struct sds_pg *pg, bool background)
+static bool has_room(const struct sds_pg *pg, enum equalize_slot slot)
 {
 	const struct sds_equalizers *all = all_of(pg->s);
 	unsigned on_device = 0, of_kind = 0;
 
 	for (unsigned i = 0; i < all->running; i++) {
-		bool counts = all->job[i]->background == background;
+		bool counts = all->job[i]->slot == slot;
 
 		of_kind += counts;
 		on_device += counts && all->job[i]->sync.dev == pg->dev;
 	}
-	if (all->running == EQUALIZERS_MAX)
-		return false;
-	return background ? on_device < BACKGROUND_PER_DEVICE && of_kind < BACKGROUND_MAX
-			  : on_device < PER_DEVICE;
+	return all->running < EQUALIZERS_MAX && on_device < slots[slot].per_device &&
+	       of_kind < slots[slot].total;
+}
+
+/*
+ * Only one of a PG's late replicas is urgent. The jobs of another would become subject to the
+ * policy when the first has caught up, and then keep their slots.
+ */
+static bool is_urgent(const struct sds_pg *pg, const struct sds_returned *r)
+{
+	const struct sds_returned *all = pg->returns.replica;
+
+	for (const struct sds_returned *other = all; other < all + RETURNED_MAX; other++) {
+		const struct ash_replica *in_row =
+			other->device ? returned_in_row(pg, other) : NULL;
+
+		if (in_row && in_row->returned == ASH_RETURN_CATCHING_UP &&
+		    (other->owed < r->owed || (other->owed == r->owed && other < r)))
+			return false;
+	}
+	return pg_is_urgent(pg);
+}
+
+static enum equalize_slot background_slot(const struct sds_pg *pg, const struct sds_returned *r)
+{
+	return is_urgent(pg, r) && has_room(pg, EQUALIZE_URGENT) ? EQUALIZE_URGENT : EQUALIZE_PACED;
 }
 
 static struct sds_equalizer *start_job(struct sds_pg *pg, const struct sds_returned *r,
@@ -58,9 +85,10 @@ static struct sds_equalizer *start_job(struct sds_pg *pg, const struct sds_retur
 {
 	const struct ash_replica *replica = returned_in_row(pg, r);
 	struct sds_equalizers *all = all_of(pg->s);
+	enum equalize_slot slot = background ? background_slot(pg, r) : EQUALIZE_FOREGROUND;
 	struct sds_equalizer *job;
 
-	if (!has_room(pg, background) || !pg_may(pg, PG_TO_BUILD) || !pg_knows_copies(pg) ||
+	if (!has_room(pg, slot) || !pg_may(pg, PG_TO_BUILD) || !pg_knows_copies(pg) ||
 	    !peer_of_replica(pg->s, replica))
 		return NULL;
 	if (!all->job[all->running]) {
@@ -78,7 +106,7 @@ static struct sds_equalizer *start_job(struct sds_pg *pg, const struct sds_retur
 	job->sync.kick = true;
 	job->task = task;
 	job->stage = EQUALIZE_STARTING;
-	job->background = background;
+	job->slot = slot;
 	job->ordered = job->use = *use;
 	if (task == EQUALIZE_RANGE) {
 		job->use.regions = returned_unequal(pg, r, use);
@@ -139,7 +167,7 @@ static void wake_waiting(struct sds *s, unsigned count)
 	ash_list_each_safe(l, &all_of(s)->waiting) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, returns.waiting);
 
-		if (!has_room(pg, false))
+		if (!has_room(pg, EQUALIZE_FOREGROUND))
 			continue;
 		ash_list_remove(l);
 		pg_touch(pg);
@@ -160,8 +188,9 @@ static void send_owed(struct sds_pg *pg, struct sds_returned *r)
 {
 	struct sds_chunk_use use;
 
-	for (unsigned i = 0;
-	     i < SKIPS_MAX && r->owed && has_room(pg, true) && returned_next_owed(pg, r, &use); i++)
+	for (unsigned i = 0; i < SKIPS_MAX && r->owed && has_room(pg, background_slot(pg, r)) &&
+			     returned_next_owed(pg, r, &use);
+	     i++)
 		if (!needs_job(pg, r, use))
 			returned_note_equal(pg, r, &use);
 		else if (find_job(pg, r, EQUALIZE_RANGE, &use) ||

@@ -132,20 +132,31 @@ def test_status_is_not_ok_before_the_sdss_have_reported(make_cluster):
 
 @pytest.mark.full
 def test_a_second_replica_returns_regardless_of_the_policy(make_cluster):
-    """At the policy's rate, the comparison would take more than five minutes."""
+    """At the policy's rate, catching up takes over eight minutes. No PG may wait for the third replica of another."""
     s = Site(make_cluster, "--replicas", "3")
-    s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "128KiB/s")
-    s.c.volume("busy", "128MiB")
-    s.succeeds("ashlar-load", "--volume", "busy", "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1")
-    load = Load(s.c, "busy", 3, qd="4")
-    s.control("kill", "sds")
-    s.control("start", "sds")
-    wait_until("the PGs to restart", 20, lambda: s.ashlar("event", "list", "--code", "GROUPS_ACTIVATED")["events"])
+    s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "dynamic", "--bandwidth", "128KiB/s",
+             "--quiet-ms", "3600000")
+
+    def fill(volume):
+        s.succeeds("ashlar-load", "--volume", volume, "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1")
 
     def pool():
         return s.ashlar("pool", "show", "pool1")
-    wait_until("two replicas of every PG", 10, lambda: not (p := pool())["failed_pgs"] and not p["last_replica_pgs"])
+
+    def is_exposed():
+        return "(0 with one current replica only" not in reasons(s.c, "PG_DEGRADED")[0]["message"]
+    s.c.volume("missed", "64MiB")
+    s.c.volume("busy", "32MiB")
+    s.control("kill", "mdm")  # first, or it would drop the replicas of the SDS that dies before the others
+    s.control("kill", "sds")
+    s.control("start", "mdm", "sds1")
+    wait_until("the PGs to restart", 30, lambda: (p := pool())["last_replica_pgs"] == p["pgs"])
+    fill("missed")
+    assert is_exposed()
+    load = Load(s.c, "busy", 3, qd="4")
+    s.control("start", "sds2", "sds3")
+    wait_until("a second replica of every PG", 10, lambda: not is_exposed())
     goes_on(load.proc, 3)
-    assert pool()["degraded_pgs"] > 16, "the third replica must follow the policy"
+    assert pool()["degraded_pgs"] - pool()["comparing_pgs"] > 16, "the third replica must follow the policy"
     load.end()
     s.verify()

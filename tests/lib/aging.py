@@ -314,6 +314,11 @@ class Cloud:
             sizes[f"heap of {name}"] = heap_of(self.dir / "heap", pid, 0.3).bytes
             for kind, folder in ("descriptors", "fd"), ("threads", "task"):
                 sizes[f"{kind} of {name}"] = len(os.listdir(f"/proc/{pid}/{folder}"))
+        # The SDS keeps a copy of this file, which grows by deltas until it is compacted.
+        saved = pathlib.Path(self.c.dir, "sds1", "state", "map").read_bytes()
+        first_record_bytes = 12 + int.from_bytes(saved[4:8], "little")
+        sizes["slack in the saved map"] = len(saved) - 2 * first_record_bytes
+        sizes["heap of sds1"] -= len(saved)
         for name in "sds1", "sds2":
             files = [path for part in ("state", "run") for path in files_in(pathlib.Path(self.c.dir, name, part))]
             sizes[f"files of {name}"] = len(files)

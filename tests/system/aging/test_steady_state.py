@@ -20,6 +20,7 @@ BOUNDS = {
     "table events": 1000 + 200 * 20,  # the newest, and 200 of each of the codes that occur here
     "table secrets.access.audit": 10000 + 200 * 20,  # likewise
     "table removed": 4096,
+    "slack in the saved map": MIB,
     "table secrets.security.tokens": 10000,  # until they expire
     "table secrets.security.credentials": 10 + 2 * 4 * WEEK,  # the daemons, and the hosts since the last CA rotation
     "table secrets.operations.operations": 50,
@@ -66,7 +67,7 @@ def test_nothing_grows(aged):
     print(*(f"{name}: {before[name]} -> {size}" for name, size in aged.after.items()), sep="\n")
     limits = {name: entry(BOUNDS, name) or size + entry(NOISE, name) for name, size in before.items()}
     limits["heap of mdm1"] += RECORD_BYTES * sum(max(0, size - before[name]) for name, size in aged.after.items()
-                                                 if entry(BOUNDS, name))
+                                                 if name.startswith("table ") and entry(BOUNDS, name))
     grown = [f"{name}: {before[name]} -> {size}" for name, size in aged.after.items() if size > limits[name]]
     assert not grown, "\n".join(grown)
 

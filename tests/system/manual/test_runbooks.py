@@ -110,6 +110,8 @@ def test_hardware_changes(m):
     os.truncate(m.path(2, DISK), 2048 * MIB)
     m.follow("Growing a disk")
     m.follow("Changing the fault set of a server")
+    loss = json.loads(m.hosts["host1"].run("ashlar rebuild what-if --fault-set rack1 --json")[0])
+    assert loss["outcome"] == "rebuilds"
     m.stop_sds(4)
     m.path(4, DISK).rename(m.path(3, "disks/nvme-C"))
     m.run(4, "systemctl start ashlar-sds")

@@ -62,6 +62,23 @@ static void finish(void)
 	w.copying = false;
 }
 
+/* For 6 s nothing is sent, but every 2 s a PG without data is complete. */
+static void pass_empty_pgs(void)
+{
+	for (unsigned i = 0; i < 3; i++) {
+		const struct mdm_row *r;
+		uint32_t pg = 0;
+		bool applied;
+
+		pass(2000);
+		while (!third(r = row(&w.d, pg)))
+			assert_true(++pg < GROUPS);
+		report(&w.d, &desk_servers[server_of(&w.d, r->replica[r->primary - 1].device)],
+		       PB__PG_ACTION__PG_JOIN, pg, third(r)->device, &applied);
+		assert_true(applied);
+	}
+}
+
 static int prepare(void **state)
 {
 	setup(state);
@@ -164,6 +181,36 @@ static void each_policy_is_measured_by_itself(void **state)
 	finish();
 	assert_int_equal(pool()->n_calibrations, 2);
 	assert_false(pool()->calibrations[0]->whole || pool()->calibrations[1]->whole);
+}
+
+static void assert_measured_whole(void)
+{
+	finish();
+	assert_int_equal(pool()->n_calibrations, 1);
+	assert_true(pool()->calibrations[0]->whole);
+}
+
+static void empty_pgs_do_not_stall_a_rehearsal(void **state)
+{
+	rehearse();
+	pass_empty_pgs();
+	assert_measured_whole();
+}
+
+static void empty_pgs_do_not_stall_a_rebuild(void **state)
+{
+	lose_a_server();
+	pass_empty_pgs();
+	assert_measured_whole();
+}
+
+static void not_a_part_of_a_copy_with_empty_pgs(void **state)
+{
+	rehearse();
+	pass_empty_pgs();
+	copy(25000);
+	assert_int_equal(pool()->n_calibrations, 0);
+	assert_measured_whole();
 }
 
 static void not_a_brief_copy(void **state)
@@ -312,6 +359,9 @@ int main(void)
 		RUN(a_pause_of_the_mdm_counts),
 		RUN(a_long_copy_is_stored_before_its_end),
 		RUN(each_policy_is_measured_by_itself),
+		RUN(empty_pgs_do_not_stall_a_rehearsal),
+		RUN(empty_pgs_do_not_stall_a_rebuild),
+		RUN(not_a_part_of_a_copy_with_empty_pgs),
 		RUN(not_a_brief_copy),
 		RUN(not_an_aborted_rehearsal),
 		RUN(not_after_a_second_failure),

@@ -30,7 +30,7 @@
 #define REPORT_LAG_MS 1000U /* of I/O reports */
 #define LOAD_MIN_MS 1000U
 #define MEASURED_MIN_MS 3000U /* the last heartbeats come too late for the run */
-#define STALL_MS 5000U	      /* without a byte from any source */
+#define STALL_MS 5000U	      /* without a byte from any source, or a completed PG */
 #define REBALANCE_PART 10U    /* of the bytes; a larger one has slowed the copy */
 #define SCANNED_MIN_BYTES (16U << 20)
 #define FIRST_SAVE_MS 30000U /* and then each time that the run has doubled its age */
@@ -50,10 +50,13 @@ struct run {
 	bool active, rehearsed;
 	bool spoiled; /* nothing more of it is stored */
 	bool partial;
+	bool uneven; /* it met a long stretch of empty PGs, so no part stands for the whole */
 	uint64_t drill, unix_ms, version, ticked_ns, copied_ns, save_ns;
-	uint64_t stalled_ns; /* of copying, since the last byte */
+	uint64_t silent_ns;  /* of copying, since the last byte */
+	uint64_t stalled_ns; /* the same, or since the last completed PG */
 	uint64_t roster;     /* when the copy began */
 	uint32_t sources, pending, lost_devices;
+	uint32_t left; /* PGs that still need a copy, real or rehearsed */
 	Pb__PoolShape shape;
 	Pb__PoolLoad before;
 	struct totals last;
@@ -204,6 +207,7 @@ static void look_at_rows(struct mdm_service *svc, const Pb__Pool *pool, struct r
 	const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
 	const Pb__Drill *d = rehearsal_of(svc->st, pool->id);
 	struct ash_htab sending = {0};
+	uint32_t left = 0;
 
 	r->version = svc->st->version;
 	r->pending = 0;
@@ -213,11 +217,17 @@ static void look_at_rows(struct mdm_service *svc, const Pb__Pool *pool, struct r
 		if (d)
 			x = rehearse_look(svc->st, d, pool, row);
 		r->pending += x.pending;
+		left += x.pending || !mdm_row_is_protected(pool, row);
 		if (!x.pending || !x.copying)
 			x.source = real_source(pool, row, r);
 		if (x.source && ash_htab_put(&sending, x.source, r))
 			abort();
 	}
+	/* A small volume lies in consecutive PGs, so thousands in a row may have nothing to send.
+	 */
+	if (left < r->left)
+		r->stalled_ns = 0;
+	r->left = left;
 	r->sources = (uint32_t)sending.count;
 	ash_htab_done(&sending);
 }
@@ -260,7 +270,10 @@ static void save(struct mdm_service *svc, const Pb__Pool *pool, struct run *r, b
 	Pb__CmdCalibrate body = PB__CMD_CALIBRATE__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
 
-	for (struct trial *t = r->trial; t < r->trial + r->trials && !r->spoiled; t++) {
+	whole &= !r->partial;
+	if (r->spoiled || (r->uneven && !whole))
+		return;
+	for (struct trial *t = r->trial; t < r->trial + r->trials; t++) {
 		size_t at = body.n_calibrations;
 		Pb__Calibration *c = list[at] = &all[at];
 
@@ -280,7 +293,7 @@ static void save(struct mdm_service *svc, const Pb__Pool *pool, struct run *r, b
 		c->measured_ms = t->ns / SVC_MS;
 		c->source_ms = t->source_ns / SVC_MS;
 		c->scanned_bytes = t->scanned_bytes;
-		c->whole = whole && !r->partial;
+		c->whole = whole;
 		body.n_calibrations++;
 	}
 	body.pool = pool->id;
@@ -350,6 +363,7 @@ static void advance(struct mdm_service *svc, const Pb__Pool *pool, struct run *r
 		r->current->ns += step_ns;
 		r->current->source_ns += step_ns * r->sources;
 		r->copied_ns += step_ns;
+		r->silent_ns += step_ns;
 		r->stalled_ns += step_ns;
 	}
 	if (has_lasted(r, now, REPORT_LAG_MS + (r->trials > 1 ? POLICY_LAG_MS : 0)))
@@ -366,6 +380,7 @@ static void advance(struct mdm_service *svc, const Pb__Pool *pool, struct run *r
 		r->spoiled |= roster != r->roster;
 		look_at_rows(svc, pool, r);
 	}
+	r->uneven |= r->silent_ns > STALL_MS * SVC_MS;
 	r->spoiled |= r->stalled_ns > STALL_MS * SVC_MS;
 	r->spoiled |= r->sources && (!r->lost_devices || svc_pool(svc, pool->id)->stuck);
 	next = r->sources ? trial_of(r, ash_pool_rebuild_in_force(pool)) : NULL;
@@ -417,7 +432,7 @@ void calibration_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__
 	if (from->rebuild_bytes <= old->rebuild_bytes)
 		return;
 	p->run.current->scanned_bytes += from->rebuild_bytes - old->rebuild_bytes;
-	p->run.stalled_ns = 0;
+	p->run.silent_ns = p->run.stalled_ns = 0;
 }
 
 static void forget_pools(struct mdm_service *svc, bool all)

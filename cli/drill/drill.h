@@ -217,6 +217,7 @@ struct drill_story {
 	bool interrupted;
 	bool builtin;		      /* the MDM also judges the stalls of the load */
 	const Pb__Drill *stored;      /* the MDM's record, or NULL */
+	const Pb__Map *map;	      /* from after the drill, or NULL */
 	uint32_t max_stall_ms;	      /* more is a failure */
 	char trouble[ASH_ERROR_TEXT]; /* what else went wrong; "" = nothing */
 };

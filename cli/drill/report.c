@@ -125,7 +125,7 @@ void drill_report_text(FILE *out, const struct drill_story *s, const struct dril
 		return;
 	fprintf(out, "\nStored as drill %llu, with the applications' own I/O:\n",
 		(unsigned long long)s->stored->id);
-	drill_stored_figures(out, s->stored);
+	drill_stored_figures(out, s->stored, s->map);
 }
 
 /* ---------------------------------------------------------------- programs */

@@ -525,6 +525,8 @@ static void conclude(struct drill *d)
 		atomic_load(&cli_stopped) || (atomic_load(&d->link.aborted) && !d->timed_out);
 	drill_facts_find(&d->story, &d->facts);
 	d->story.stored = d->stored = drill_link_conclude(&d->link, &d->story, &d->facts);
+	d->map_after = d->stored ? drill_stored_map(d->a, d->stored) : NULL;
+	d->story.map = d->map_after ? d->map_after->query->map : NULL;
 	if (!d->stored || !*d->stored->abort_reason || d->timed_out)
 		return;
 	d->facts.passed = false;
@@ -590,6 +592,7 @@ void drill_clean_up(struct drill *d)
 	free(d->rec.look);
 	free(d->stand_in);
 	ash_pb_free(d->stored);
+	ash_pb_free(d->map_after);
 	json_decref(d->rec.events);
 	drill_commands_free(d->stop, d->plan.targets);
 	drill_commands_free(d->start, d->plan.targets);

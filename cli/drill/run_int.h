@@ -17,7 +17,8 @@ struct drill {
 	Pb__DrillSpec spec;
 	Pb__DrillTuning *tuning; /* of `drill tune` */
 	Pb__Drill *stored;
-	bool recorded;	/* by the MDM: the cluster has the feature drills */
+	Pb__Reply *map_after; /* holds story.map */
+	bool recorded;	      /* by the MDM: the cluster has the feature drills */
 	bool overrides; /* the MDM gives cues, and overrides the policy: the feature rehearsals */
 	bool restored_untold;
 	struct drill_stand_in *stand_in;

@@ -9,6 +9,7 @@
 #include "cli/snapshot/snapshot.h"
 #include "common/base/pb.h"
 #include "common/base/size.h"
+#include "common/map/loss.h"
 
 /* ---------------------------------------------------------------- programs */
 
@@ -331,7 +332,57 @@ static void text_rebuild(FILE *out, const Pb__Drill *d)
 		fprintf(out, "Based on          %s\n", p->basis);
 }
 
-static void text_rehearsal(FILE *out, const Pb__Drill *d)
+/* Only a newer measurement displaces that of @d, so a pool with neither has got none from it. */
+static bool is_measured_since(const Pb__Pool *pool, const Pb__Drill *d)
+{
+	for (size_t i = 0; i < pool->n_calibrations; i++)
+		if (pool->calibrations[i]->drill >= d->id ||
+		    pool->calibrations[i]->unix_ms > d->started_unix_ms)
+			return true;
+	return false;
+}
+
+static void text_calibration(FILE *out, const Pb__Drill *d, const Pb__Map *map)
+{
+	for (size_t i = 0; i < d->rehearsal->n_copies; i++) {
+		const Pb__Pool *pool =
+			cli_find(map->pools, map->n_pools, d->rehearsal->copies[i]->pool);
+
+		if (pool && !pool->table && !is_measured_since(pool, d))
+			fprintf(out,
+				"Not calibrated    pool \"%s\": the copy was too short or was disturbed, so predictions do not use it; see docs/failures/rehearsals.md\n",
+				pool->name);
+	}
+}
+
+static struct ash_loss loss_of(const Pb__DrillSpec *spec)
+{
+	switch (spec->kind) {
+	case PB__DRILL_KIND__DRILL_SDS:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SDS, spec->target};
+	case PB__DRILL_KIND__DRILL_FAULT_SET:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_FAULT_SET, spec->target};
+	case PB__DRILL_KIND__DRILL_SITE:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SITE, ash_site_id(spec->name)};
+	default:
+		return (struct ash_loss){0};
+	}
+}
+
+/* A built-in fault leaves the MDMs on the target's servers running. */
+static void text_quorum(FILE *out, const Pb__Drill *d, const Pb__Map *map)
+{
+	struct ash_losses *losses = ash_losses_new(map);
+
+	if (!ash_loss_keeps_quorum(losses, loss_of(d->spec), NULL))
+		fprintf(out,
+			"Warning           the real loss of %s \"%s\" would end the MDM quorum, and I/O could not fail over; this %s does not test that; see `ashlar rebuild what-if`\n",
+			ash_drill_noun(d->spec->kind), d->spec->name,
+			d->spec->rehearsal ? "rehearsal" : "drill");
+	ash_losses_free(losses);
+}
+
+static void text_rehearsal(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 {
 	const Pb__DrillRehearsal *r = d->rehearsal;
 	Pb__DrillCopy all = whole_copy(r);
@@ -345,6 +396,8 @@ static void text_rehearsal(FILE *out, const Pb__Drill *d)
 		fprintf(out,
 			"Sealed data       the repair of %s of shards is predicted, not measured\n",
 			ash_size_format(all.shard_bytes, size, sizeof(size)));
+	if (map && !ash_drill_is_running(d))
+		text_calibration(out, d, map);
 	fputs("Not tested        failure detection and failover; a drill with --builtin --outage 5 tests them\n",
 	      out);
 }
@@ -363,7 +416,7 @@ static void text_guarantees(FILE *out, const Pb__DrillGuarantees *g)
 			ASH_PLURAL(g->volumes), g->failover_seconds);
 }
 
-void drill_stored_figures(FILE *out, const Pb__Drill *d)
+void drill_stored_figures(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 {
 	const Pb__DrillPhase *fault = ash_drill_phase(d, PB__DRILL_PHASE_KIND__PHASE_FAILOVER);
 	char policy[CLI_POLICY_TEXT];
@@ -381,7 +434,9 @@ void drill_stored_figures(FILE *out, const Pb__Drill *d)
 		return;
 	text_rebuild(out, d);
 	if (d->rehearsal)
-		text_rehearsal(out, d);
+		text_rehearsal(out, d, map);
+	if (map && d->spec->builtin)
+		text_quorum(out, d, map);
 	for (size_t i = 0; i < d->n_policies; i++) {
 		const Pb__DrillPolicy *p = d->policies[i];
 
@@ -395,7 +450,7 @@ void drill_stored_figures(FILE *out, const Pb__Drill *d)
 	}
 }
 
-void drill_stored_text(FILE *out, const Pb__Drill *d)
+void drill_stored_text(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 {
 	json_t *started = ash_json_time(d->started_unix_ms / 1000);
 	char text[400], size[24];
@@ -419,7 +474,7 @@ void drill_stored_text(FILE *out, const Pb__Drill *d)
 	else
 		fprintf(out, "%s fault by external commands\n\n",
 			ash_drill_kind_name(d->spec->kind));
-	drill_stored_figures(out, d);
+	drill_stored_figures(out, d, map);
 	if (d->degraded_ms)
 		fprintf(out, "Degraded          %u PG%s, for %.1f s\n", ASH_PLURAL(d->degraded_pgs),
 			(double)d->degraded_ms / 1e3);
@@ -438,7 +493,8 @@ void drill_stored_text(FILE *out, const Pb__Drill *d)
 			d->load->wrong_sectors);
 }
 
-static struct ash_error save(const char *dir, const char *name, const Pb__Drill *d, bool json)
+static struct ash_error save(const char *dir, const char *name, const Pb__Drill *d,
+			     const Pb__Map *map, bool json)
 {
 	json_t *all = json ? drill_stored_json(d) : NULL;
 	char path[4096];
@@ -450,7 +506,7 @@ static struct ash_error save(const char *dir, const char *name, const Pb__Drill 
 	if (out && json)
 		json_dumpf(all, out, JSON_INDENT(1) | JSON_PRESERVE_ORDER | JSON_REAL_PRECISION(6));
 	else if (out)
-		drill_stored_text(out, d);
+		drill_stored_text(out, d, map);
 	json_decref(all);
 	if (out) {
 		bad = ferror(out);
@@ -460,18 +516,37 @@ static struct ash_error save(const char *dir, const char *name, const Pb__Drill 
 		   : ash_error_ok();
 }
 
+Pb__Reply *drill_stored_map(const struct cli_args *a, const Pb__Drill *d)
+{
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	if (!d->spec->builtin)
+		return NULL;
+	reply = drill_query(a, "map", 0, a->timeout_ms, &err);
+	if (!reply)
+		cli_line(
+			stderr,
+			"ashlar: warning: the report does not cover the MDM quorum or the calibration: ",
+			err.message);
+	return reply;
+}
+
 int drill_stored_show(const struct cli_args *a, const Pb__Drill *d)
 {
 	const char *dir = cli_text(a, "report");
+	Pb__Reply *now = *dir || !a->json ? drill_stored_map(a, d) : NULL;
+	const Pb__Map *map = now ? now->query->map : NULL;
 	struct ash_error err = *dir ? drill_report_folder(dir) : ash_error_ok();
 	int code;
 
 	if (*dir && !ash_failed(&err))
-		err = save(dir, "report.txt", d, false);
+		err = save(dir, "report.txt", d, map, false);
 	if (*dir && !ash_failed(&err))
-		err = save(dir, "report.json", d, true);
+		err = save(dir, "report.json", d, map, true);
 	if (!a->json)
-		drill_stored_text(a->out, d);
+		drill_stored_text(a->out, d, map);
+	ash_pb_free(now);
 	code = a->json ? cli_show_json(a, drill_stored_json(d)) : cli_written(a);
 	if (ash_failed(&err))
 		cli_line(stderr, "ashlar: ", err.message);

@@ -83,9 +83,11 @@ int drill_run_unloaded(const struct cli_args *a);
 /* ---------------------------------------------------------------- stored.c */
 
 json_t *drill_stored_json(const Pb__Drill *d);
-/* The applications, the worst-hit volumes and the rebuild. */
-void drill_stored_figures(FILE *out, const Pb__Drill *d);
-void drill_stored_text(FILE *out, const Pb__Drill *d);
+/* The query "map", if the text of @d needs it; otherwise NULL, after a warning if it failed. */
+Pb__Reply *drill_stored_map(const struct cli_args *a, const Pb__Drill *d);
+/* The applications, the worst-hit volumes and the rebuild. @map: the current one, or NULL. */
+void drill_stored_figures(FILE *out, const Pb__Drill *d, const Pb__Map *map);
+void drill_stored_text(FILE *out, const Pb__Drill *d, const Pb__Map *map);
 /* Prints @d as text or JSON, and with --report saves both. Returns the exit code. */
 int drill_stored_show(const struct cli_args *a, const Pb__Drill *d);
 /* The query "drills", or "drill" with @id; reply->query->drills is there. */

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Predicted failures, and then the failures themselves. Only `tests/bench/predictions` compares times."""
+import pathlib
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ from lib.sealing import MakeCluster
 from lib.wait import wait_until
 
 SMALL = ("--mdm", 1, "--pgs", 32, "--device-size", "256MiB")
+ADDRESSES = [word for host in (1, 2, 3) for word in ("--address", f"127.0.0.{host}")]
 MIB = 1 << 20
 
 Json = dict[str, Any]
@@ -86,13 +88,30 @@ def test_a_rehearsal_calibrates_the_prediction(make_cluster: MakeCluster) -> Non
     said = what_if(c, "--sds", "sds1")
     assert said["rebuild"]["calibration_drill"] == 1 and said["rebuild"]["basis"].endswith("-rebuild")
     assert ready(Native(c), f"/failure-scenarios/{said['target_id']}/prediction")["rebuild"]["calibration_drill"] == 1
+    assert "Not calibrated" not in c.run("drill", "show").stdout
     assert "Based on rehearsal 1 of" in c.run("rebuild", "predict").stdout
     assert what_if(c, "--sds", "sds1", "--device-iops", 200)["rebuild"]["basis"] == "given-speeds"
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("how", [("--rehearse", "--size", "8MiB"), ("--builtin", "--outage", 1, "--no-load")])
+def test_a_drill_tells_that_the_real_loss_would_end_the_quorum(make_cluster: MakeCluster, tmp_path: pathlib.Path,
+                                                               how: tuple[object, ...]) -> None:
+    c = make_cluster(*SMALL, "--sds", 3, "--spare", "34%", *ADDRESSES)
+    store(c, 1)
+    for name, outcome in (("fs1", "no-quorum"), ("fs2", "rebuilds")):
+        c.wait_balanced()
+        assert what_if(c, "--fault-set", name)["outcome"] == outcome
+        done = c.run("drill", "run", "fault-set", name, *how, "--before", 1, "--max-stall", 60,
+                     "--report", tmp_path / name, timeout=120)
+        assert done.returncode == 0 and ": passed" in done.stdout.lower(), done
+        for text in (done.stdout, (tmp_path / name / "report.txt").read_text(), c.run("drill", "show").stdout):
+            assert ("would end the MDM quorum" in text) == (outcome == "no-quorum"), text
+            assert ('Not calibrated    pool "pool1"' in text) == ("--rehearse" in how), "the copy is too short"
+
+
 def test_status_warns_of_what_cannot_be_borne(make_cluster: MakeCluster) -> None:
-    addresses = [word for host in (1, 2, 3) for word in ("--address", f"127.0.0.{host}")]
-    c = make_cluster(*SMALL, "--sds", 3, "--spare", 0, *addresses)
+    c = make_cluster(*SMALL, "--sds", 3, "--spare", 0, *ADDRESSES)
     quorum, = warnings(c, "MDM_QUORUM_AT_RISK")
     assert 'fault set "fs1" fails, it takes 1 of 1 MDMs' in quorum
     assert what_if(c, "--sds", "sds1")["outcome"] == "no-quorum"

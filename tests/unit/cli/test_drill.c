@@ -730,7 +730,7 @@ static void a_sparse_rebuild_is_not_compared_with_the_prediction(void **state)
 		FILE *out = fmemopen(text, sizeof(text) - 1, "w");
 
 		d.rebuild_bytes = (sparse ? 33 : 95) << 20;
-		drill_stored_figures(out, &d);
+		drill_stored_figures(out, &d, NULL);
 		fclose(out);
 		assert_non_null(strstr(text, sparse ? "the data was sparse" : "took 50 % of that"));
 	}

@@ -146,6 +146,23 @@ static const char *usage_problem(const struct cli_args *a)
 								: NULL;
 }
 
+/* The reply has no name, and a purged volume has none to look up afterwards. */
+static int by_id(const struct cli_args *a, Pb__CmdUndelete *c)
+{
+	struct ash_error err = ash_error_ok();
+	cli_auto_reply Pb__Reply *before = cli_query(a, "map", &err);
+	const char *done = c->purge ? "purged" : "restored";
+	const Pb__Volume *vol;
+
+	if (!before)
+		return cli_fail(a, &err);
+	vol = ASH_PB_FIND(before->query->map, deleted_volumes, id, c->volume);
+	if (!vol) /* the MDM refuses it, unless it has only just been deleted */
+		return cli_command(a, PB__COMMAND__C_UNDELETE, c, "volume %" PRIu64 " %s",
+				   c->volume, done);
+	return cli_command(a, PB__COMMAND__C_UNDELETE, c, "volume \"%s\" %s", vol->name, done);
+}
+
 int cli_volume_undelete(const struct cli_args *a)
 {
 	Pb__CmdUndelete c = PB__CMD_UNDELETE__INIT;
@@ -164,8 +181,10 @@ int cli_volume_undelete(const struct cli_args *a)
 	c.purge = purges(a);
 	if (!c.purge)
 		c.name = cli_text(a, "name");
+	if (c.volume && !*c.name && !a->json)
+		return by_id(a, &c);
 	return cli_command(a, PB__COMMAND__C_UNDELETE, &c, "volume \"%s\" %s",
-			   *c.name ? c.name : cli_text(a, c.volume ? "id" : "volume"),
+			   *c.name ? c.name : cli_text(a, "volume"),
 			   c.purge ? "purged" : "restored");
 }
 

@@ -83,6 +83,15 @@ def test_a_deleted_volume_returns(c):
     assert_contents(c, {"mail": data})
 
 
+@pytest.mark.parametrize("line, said", [("undelete", '"mail" restored'), ("undelete --name post", '"post" restored'),
+                                        ("purge", '"mail" purged')])
+def test_a_volume_that_is_given_by_id_is_named(c, line, said):
+    run_lines(c, "volume create mail --size 1MiB\nvolume delete mail")
+    command = ("volume", *line.split(), "--id", deleted(c)[0]["id"])
+    assert c.run(*command).stdout == f"volume {said}\n"
+    assert refused(c, *command)
+
+
 def test_a_whole_vtree_is_named_and_returns(c):
     expected = guests(c)
     notes = slip(c, "snapshot delete vm1-nightly --mode whole-vtree")

@@ -7,6 +7,7 @@
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
 #include "common/base/gate.h"
+#include "common/base/iso_time.h"
 #include "common/base/pb.h"
 #include "common/base/real_name.h"
 #include "common/base/uuid.h"
@@ -82,11 +83,18 @@ static uint64_t latest_unix_s(const struct cli_args *a)
 	return cli_number(a, "at") + (strchr(text, '-') && !strchr(text, ':') ? DAY_S - 1 : 0);
 }
 
-static bool matches(const struct cli_restore *r, const struct ash_backup *b)
+static bool has_volumes(const struct cli_restore *r, const struct ash_backup *b)
 {
 	for (size_t i = 0; i < r->names->count; i++)
 		if (!member_named(b, r->names->list[i]))
 			return false;
+	return true;
+}
+
+static bool matches(const struct cli_restore *r, const struct ash_backup *b)
+{
+	if (!has_volumes(r, b))
+		return false;
 	if (cli_given(r->args, "backup"))
 		return !strcmp(b->id, cli_text(r->args, "backup"));
 	return !cli_given(r->args, "at") || b->unix_s <= latest_unix_s(r->args);
@@ -109,6 +117,30 @@ static struct ash_error check_only_policy(const struct cli_restore *r)
 				ASH_E_INVALID,
 				"the repository has backups of several policies; see `ashlar backup list`, and restore one of each with --backup");
 	return ash_error_ok();
+}
+
+static struct ash_error nothing_matches(const struct cli_restore *r)
+{
+	const struct ash_catalog *c = &r->source->repository.catalog;
+	char volumes[140] = "", time[ASH_ISO_TIME_TEXT];
+	const struct ash_backup *oldest = NULL;
+
+	if (r->names->count)
+		snprintf(volumes, sizeof(volumes), "volume \"%.100s\"%s", r->names->list[0],
+			 r->names->count > 1 ? " and the others" : "");
+	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
+		if (!b->superseded && has_volumes(r, b) && (!oldest || b->unix_s < oldest->unix_s))
+			oldest = b;
+	if (oldest && !cli_given(r->args, "backup") && ash_iso_time(oldest->unix_s, time))
+		return ash_error_make(
+			ASH_E_NOT_FOUND,
+			"every backup%s%s is newer than --at %.40s: the oldest is from %s; see `ashlar backup list`",
+			*volumes ? " of " : "", volumes, cli_text(r->args, "at"), time);
+	if (!*volumes)
+		return ash_error_make(ASH_E_NOT_FOUND,
+				      "there is no such backup; see `ashlar backup list`");
+	return ash_error_make(ASH_E_NOT_FOUND, "no such backup has %s; see `ashlar backup list`",
+			      volumes);
 }
 
 /* This cluster's own backups come first. Among those of several others, only the user can choose.
@@ -145,12 +177,18 @@ static struct ash_error choose(struct cli_restore *r)
 	if (r->backup)
 		return r->names->count || cli_given(r->args, "backup") ? ash_error_ok()
 								       : check_only_policy(r);
-	if (!r->names->count)
-		return ash_error_make(ASH_E_NOT_FOUND,
-				      "there is no such backup; see `ashlar backup list`");
-	return ash_error_make(ASH_E_NOT_FOUND,
-			      "no such backup has volume \"%.100s\"%s; see `ashlar backup list`",
-			      r->names->list[0], r->names->count > 1 ? " and the others" : "");
+	return nothing_matches(r);
+}
+
+/* Both clusters may have the default name, so only their ids tell them apart. */
+static void note_other_cluster(const struct cli_restore *r)
+{
+	const char *name = r->backup->system_name;
+	char text[200];
+
+	snprintf(text, sizeof(text), "%.64s%swith id %.36s; this cluster has id %s", name,
+		 *name ? ", " : "", r->backup->manifest.system, r->system);
+	cli_line(stderr, "ashlar: note: the backup is from another cluster, ", text);
 }
 
 static const char *destination(const struct cli_restore *r, const struct ash_backup_member *m)
@@ -411,9 +449,7 @@ static struct ash_error restore(struct cli_restore *r)
 	for (size_t i = 0; r->backup && i < r->names->count && !ash_failed(&err); i++)
 		err = check_member(r, member_named(r->backup, r->names->list[i]));
 	if (r->backup && !ash_failed(&err) && !is_own(r, r->backup))
-		cli_line(stderr, "ashlar: note: the backup is from another cluster, ",
-			 *r->backup->system_name ? r->backup->system_name
-						 : r->backup->manifest.system);
+		note_other_cluster(r);
 	if (r->backup && !ash_failed(&err))
 		err = hold_backup(r, &hold);
 	if (r->backup && !ash_failed(&err))

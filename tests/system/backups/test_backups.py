@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import threading
@@ -78,7 +79,14 @@ def test_every_retained_backup_outlives_the_cluster(make_cluster, tmp_path):
     assert_contents(new, expected[kept[-1]])
     shown = new.ashlar("volume", "show", "latest")
     assert (shown["labels"], shown["serial"]) == ({"app": "db"}, "disk-1")
-    assert "no such backup" in refused(new, "backup", "restore", "latest", "--at", "1d", *source)
+    note = new.run("backup", "restore", "latest", "--as", "again", *source).stderr
+    ids = re.search(r"another cluster, dev, with id (\S{36}); this cluster has id (\S{36})", note)
+    assert ids and ids[1] == rows[0]["system"] != ids[2], note
+    oldest = listed(new, "latest", *source)[0]["time"]
+    assert f'every backup of volume "latest" is newer than --at 1d: the oldest is from {oldest};' in refused(
+        new, "backup", "restore", "latest", "--at", "1d", *source)
+    assert "every backup is newer than" in refused(new, "backup", "restore", "--all", "--at", "1d", *source)
+    assert 'no such backup has volume "typo"' in refused(new, "backup", "restore", "typo", "--at", "1d", *source)
 
 
 @pytest.mark.ci

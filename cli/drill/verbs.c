@@ -130,25 +130,35 @@ static int show_names(const struct cli_args *a, json_t *rows)
 	return cli_written(a);
 }
 
+static void advise_without_commands(const Pb__System *system)
+{
+	if (system && ash_gate_has(ASH_GATE_OF(system), ASH_GATE_DRILLS))
+		fputs("ashlar: note: BUILT-IN drills need no setup: add --builtin to `ashlar drill run`\n",
+		      stderr);
+	if (system && ash_gate_has(ASH_GATE_OF(system), ASH_GATE_REHEARSALS))
+		fputs("ashlar: note: with --rehearse, the data of a device, SDS or fault set is rebuilt without an outage\n",
+		      stderr);
+	fputs("ashlar: note: POSSIBLE and NOTE are about drills with external stop and start commands, and none are configured; see `ashlar drill run --help`\n",
+	      stderr);
+}
+
 static int list(const struct cli_args *a)
 {
 	struct drill_means means;
 	struct ash_error err = drill_means_load(a, &means);
 	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query(a, "map", &err);
 	json_t *rows = reply ? make_rows(reply->query->map, &means) : NULL;
-	bool none = !*means.path;
+	bool none = !*means.path, names = cli_given(a, "names") && !a->json;
+	int code;
 
 	drill_means_done(&means);
 	if (!reply)
 		return cli_fail(a, &err);
+	code = names ? show_names(a, rows) : cli_show_list(a, "drills", rows, cols);
+	if (none && !names && !a->json && !code)
+		advise_without_commands(reply->query->map->system);
 	pb__reply__free_unpacked(reply, NULL);
-	if (cli_given(a, "names") && !a->json)
-		return show_names(a, rows);
-	if (none && !a->json)
-		fputs("ashlar: no stop and start commands are configured; use --builtin, or see `ashlar "
-		      "drill run --help`\n",
-		      stderr);
-	return cli_show_list(a, "drills", rows, cols);
+	return code;
 }
 
 /* ---------------------------------------------------------------- run */

@@ -181,3 +181,12 @@ def test_commands_that_fail(three, tmp_path):
     p = three.run("drill", "run", "sds", "--name", "sds1", "--report", str(began))  # which is a file
     assert p.returncode == 1 and "--report" in p.stderr and "workload started" not in p.stderr
     assert nothing_left(three)
+
+
+def test_the_list_advises_drills_that_need_no_commands(three):
+    env = {name: value for name, value in three.env.items() if name != "ASHLAR_DRILL_COMMANDS"}
+    said = subprocess.run([f"{BIN}/ashlar", "drill", "list"], env=env, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True, check=True, timeout=60).stdout
+    assert said.split()[:6] == ["KIND", "FAULT", "POSSIBLE", "BUILT-IN", "NOTE", "NAMES"]
+    assert "add --builtin" in said and "with --rehearse" in said and "POSSIBLE and NOTE are about" in said
+    assert not three.run("drill", "list").stderr

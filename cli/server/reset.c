@@ -20,13 +20,13 @@
 
 /* The agent comes first, or it would set the others up again. */
 static const struct part {
-	const char *program, *directory, *contents;
+	const char *program, *noun, *directory, *contents;
 } parts[] = {
-	{"agent", SERVER_AGENT_DIR, "the agent's key"},
-	{"gateway", SERVER_STATE_ROOT "/gateway", "the gateway's key and history"},
-	{"sds", SERVER_STATE_ROOT "/sds", "the SDS's identity and key"},
-	{"mdm", SERVER_STATE_ROOT "/mdm", "the MDM's copy of the cluster's metadata and CA"},
-	{NULL, SERVER_GATEWAY_TLS_DIR, "the console's certificate and key"},
+	{"agent", "agent", SERVER_AGENT_DIR, "the agent's key"},
+	{"gateway", "gateway", SERVER_STATE_ROOT "/gateway", "the gateway's key and history"},
+	{"sds", "SDS", SERVER_STATE_ROOT "/sds", "the SDS's identity and key"},
+	{"mdm", "MDM", SERVER_STATE_ROOT "/mdm", "the MDM's copy of the cluster's metadata and CA"},
+	{NULL, NULL, SERVER_GATEWAY_TLS_DIR, "the console's certificate and key"},
 };
 #define PARTS_END (parts + sizeof(parts) / sizeof(parts[0]))
 
@@ -204,14 +204,29 @@ static struct ash_error check_unneeded(const struct cli_args *a, Pb__AgentRole r
 
 /* ---------------------------------------------------------------- resetting */
 
+/* Names only the daemons that have state here; a hypervisor has just its agent. */
+static void announce(FILE *out)
+{
+	const char *nouns[sizeof(parts) / sizeof(parts[0])];
+	size_t count = 0;
+
+	for (const struct part *p = parts; p->program; p++)
+		if (!access(p->directory, F_OK))
+			nouns[count++] = p->noun;
+	fputs(count ? "This stops the " : "This stops the cluster daemons", out);
+	for (size_t i = 0; i < count; i++)
+		fprintf(out, "%s%s", !i ? "" : i + 1 < count ? ", " : " and ", nouns[i]);
+	fprintf(out, " of this server, and deletes %s settings and state:\n",
+		count == 1 ? "its" : "their");
+}
+
 static struct ash_error confirm(const struct cli_args *a, bool unasked, json_t *paths)
 {
 	char known[KNOWN_TEXT], warning[KNOWN_TEXT + 100];
 	bool has_volumes = unasked && describe_last_known(known);
 	FILE *out = a->json ? stderr : a->out;
 
-	fputs("This stops the agent, gateway, SDS and MDM of this server, and deletes their settings and state:\n",
-	      out);
+	announce(out);
 	for (const struct part *p = parts; p < PARTS_END; p++) {
 		if (access(p->directory, F_OK))
 			continue;

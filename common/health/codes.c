@@ -313,11 +313,11 @@ const struct ash_reason_code ash_reason_codes[] = {
 		   "if](../tuning/rebuild-planning.md#what-if-this-fails)."},
 	{.code = "POOL_SPARE_LOW",
 	 .title = "Spare capacity is low",
-	 .next_step = "Raise the pool's spare, or add devices.",
+	 .next_step =
+		 "Raise a fixed spare, or add devices. For an automatic spare, wait or free space, as the message says.",
 	 .meaning = "Once the pool is full, its largest fault unit, second replicas after a site "
 		    "loss, or the shards of a code that uses every server or that small servers "
-		    "limit, could not be fully rebuilt.",
-	 .action = "Raise the spare or add devices. For an automatic spare, free space."},
+		    "limit, could not be fully rebuilt."},
 	{.code = "POOL_SPARE_SPENT",
 	 .title = "Spare capacity is in use",
 	 .next_step = "Restore or replace the lost devices.",

@@ -142,10 +142,11 @@ static void ash_engine_close(struct load_engine *e)
 	if (ash_client_stats(x->cluster, &s))
 		s = (struct ash_client_stats){0};
 	if (s.retries)
-		load_say("note: %llu requests retried, %llu of them with a newer map; %llu "
-			 "reconnects; this is normal after a failure",
-			 (unsigned long long)s.retries, (unsigned long long)s.stale,
-			 (unsigned long long)s.reconnects);
+		load_say(
+			"note: %llu requests retried, %llu of them with a newer map; %llu "
+			"reconnects; this is normal during a failure, a drill, a rehearsal or a rebalance",
+			(unsigned long long)s.retries, (unsigned long long)s.stale,
+			(unsigned long long)s.reconnects);
 	if (s.checksum_errors)
 		load_say("replies retried after a checksum error: %llu",
 			 (unsigned long long)s.checksum_errors);

@@ -59,7 +59,7 @@ def network(site: Site, transport: str) -> Outcome:
     for_rdma = {row["address"] for row in site.addresses if "rdma" in row["transports"]}
     equipped = {row["sds"] for row in site.addresses if row["address"] in for_rdma}
     paths = []
-    site.tool.doing(f"testing {len(pairs)} pairs of SDSs")
+    site.tool.doing("testing each pair of SDSs in both directions")
     for source, target in pairs:
         apart = (host.ip_of(source["address"]) != host.ip_of(target["address"]),
                  places.get(source["fault_set"]) != places.get(target["fault_set"]))

@@ -61,6 +61,7 @@ def three_servers(rack: Any) -> Site:
 def test_a_removed_server_hands_its_mdm_on_and_returns(site: Site) -> None:
     assert "add a server first" in site.refusal("host1", "ashlar server remove host2")
     site.join("host4")
+    assert "stops the agent of this server, and deletes its" in site.refusal("host4", typed("ashlar reset", "n"))
     site.run("host1", "ashlar server accept --all")
     site.run("host1", "ashlar device add --all")
     assert "ashlar server remove" in site.refusal("host2", "ashlar reset --yes")
@@ -71,7 +72,7 @@ def test_a_removed_server_hands_its_mdm_on_and_returns(site: Site) -> None:
     assert not [row for row in site.query("security status")["credentials"]
                 if "host2" in row["name"] and row["state"] != "revoked"]
 
-    site.run("host2", "ashlar reset --yes")
+    assert "stops the agent, gateway, SDS and MDM of this server" in site.run("host2", "ashlar reset --yes")
     site.join("host2")
     site.follow("host1", site.refusal("host1", typed("ashlar server accept host2 --reinstalled", "y")))
     message = site.refusal("host1", "ashlar device add --disk host2-nvme-A")

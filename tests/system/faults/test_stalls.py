@@ -2,6 +2,7 @@
 """The stalls of one reader, as the CLI, the API, the status and the metrics show them."""
 import contextlib
 import os
+import pathlib
 import signal
 import threading
 import time
@@ -80,6 +81,11 @@ def warnings(c):
     return [reason for reason in c.status()["reason_details"] if reason["code"] == "CLIENT_STALLED"]
 
 
+def has_detour(c):
+    log = "".join(path.read_text() for path in pathlib.Path(c.logs).glob("*.log"))
+    return log.count("event=sds_not_reached") > log.count("event=sds_reached_again")
+
+
 def suffer(c, reader, fault, during):
     """Returns the longest of the stalls that the fault has caused."""
     before, reader.longest_s = len(stalls(c)), 0
@@ -119,6 +125,7 @@ def test_network_faults(make_cluster, start):
     # The connections were made during that fault, so their retransmission timeouts are still long.
     stall = suffer(c, reader, cut_from(c, "mdm1", *SDSS), lambda: time.sleep(3))
     assert (stall["cause"], stall["sds"]) == ("network", None)
+    wait_until("direct connections", 60, lambda: not has_detour(c))  # or the next fault would delay no read
     stall = suffer(c, reader, cut_from(c, "sds2"), lambda: time.sleep(5))
     assert (stall["cause"], stall["sds"]) == ("no-answer", "sds2")
     newest = c.ashlar("stall", "list", "--limit", "1")

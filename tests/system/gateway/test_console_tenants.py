@@ -139,7 +139,7 @@ def test_a_tenant_sees_only_what_it_can_use(make_cluster, page):
     page.do("Add volume: esx", volume="own-lun")
     page.shows("Unpublish")
     assert offered() - {"Copy"} == {"Create host group", "Add host", "Remove host", "Add volume", "Portals", "Suspend",
-                                    "Rename", "Delete", "Publish", "Unpublish"}
+                                    "Rename", "Settings", "Delete", "Publish", "Unpublish"}
     page.driver.execute_script("location.hash = 'devices'")
     page.find("//h1[.='Dashboard']")
     assert page.driver.execute_script("return refused") == []

@@ -110,7 +110,7 @@ def test_objects_from_before_and_after_a_recovery_have_distinct_rows(make_cluste
     cluster.ashlar("mdm", "recover", "--address", f"127.0.0.1:{cluster.data()['nodes'][survivor]['port']}")
     new = create("new")
 
-    snmp = Snmp(cluster, home, health=cluster.status()["health"])
+    snmp = Snmp(cluster, home)
     rows = wait_until("the volume table", 30, lambda: column(snmp.walk(), "ashlarVolumeName"))
     assert rows == {**{str(number): name for number, name in old.items()},
                     **{str(number - (1 << 48) + (1 << 30)): name for number, name in new.items()}}

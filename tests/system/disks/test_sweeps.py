@@ -4,6 +4,7 @@ import pathlib
 
 import pytest
 
+from lib.access import Connection
 from lib.site import Site
 from lib.wait import wait_until
 
@@ -30,6 +31,14 @@ def lose_sds3(s):
     s.c.wait_in_sync()
     s.stop("sds3")
     s.c.wait_in_sync()
+
+
+def wait_excused(s, *devices):
+    """A device that returns before the leader has excused it obeys the tombstones, and does not sweep."""
+    mdm = Connection(s.c, None)
+    with mdm.socket, mdm.reader:
+        wait_until(f"{' and '.join(devices)} to be excused", 30, lambda: set(devices) <= {
+            device.name for device in mdm.call(query={"what": "map"}).query.map.devices if device.sweep_below})
 
 
 def import_backup(s, path):
@@ -59,6 +68,7 @@ def test_the_sweep_outlasts_a_restore_from_before_the_absence(make_cluster):
     snapshot(s, "doomed-too", "doomed")
     lose_sds3(s)
     purge(s, "doomed-too", "doomed")
+    wait_excused(s, "sds3-d1", "sds3-d2")
     s.create("late")
     import_backup(s, s.dir / "backup")
     restore(s, "--lost-sds", "sds3")
@@ -88,6 +98,7 @@ def test_a_volume_that_a_restore_gave_up_cannot_return_and_is_swept(make_cluster
     s.create("brief", chunks=1)
     lose_sds3(s)
     purge(s, "brief")
+    wait_excused(s, "sds3-d1")
     s.verify()
     purge(s, "v")
     s.control("start", "sds3")

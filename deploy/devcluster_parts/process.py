@@ -3,6 +3,7 @@
 the process that was started: its start time is kept next to it."""
 import contextlib
 import ctypes
+import errno
 import os
 import select
 import signal
@@ -15,7 +16,9 @@ def pidfd_open(pid: int) -> int:
     """A Python that was built against old kernel headers has no os.pidfd_open."""
     fd = ctypes.CDLL(None, use_errno=True).syscall(SYS_PIDFD_OPEN, pid, 0)
     if fd < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        # Recent kernels return ENOENT for a process that is being reaped.
+        error = errno.ESRCH if ctypes.get_errno() == errno.ENOENT else ctypes.get_errno()
+        raise OSError(error, os.strerror(error))
     return fd
 
 

@@ -89,6 +89,8 @@ def test_a_server_whose_sds_was_removed_gets_its_mdm_back(site: Site, option: st
     if option:
         site.run("host2", "tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id")
     site.join("host2")
+    wait_until("the MDM to be missed", 60, lambda: ("host2", "unreachable") in [
+        (row["name"], row["state"]) for row in site.query("mdm list")["mdms"]])
     site.run("host1", f"ashlar server accept --all {option}")
     wait_until("one host2", 90, lambda: [(row["name"], row["state"]) for row in site.query("server list")["servers"]]
                == [(f"host{n}", "up") for n in (1, 2, 3)])

@@ -82,7 +82,6 @@ struct ash_headway {
 	uint64_t mean_rate;	       /* a moving average */
 	uint64_t full_rate;	       /* open_rate over several periods; 0: not measured yet */
 	uint64_t lag;		       /* a moving average, outside trials */
-	uint64_t open_lag;	       /* of the last late period in which nothing was deferred */
 	uint64_t flight_us;    /* in which the senders transferred their windows; 0: unknown */
 	uint64_t tried_bytes;  /* the window that is on trial, or 0 */
 	uint32_t open_periods; /* of a trial, or for which only pleas count */
@@ -326,12 +325,6 @@ static inline bool ash_headway_is_late(const struct ash_headway_tally *t)
 	return t->lag > ASH_HEADWAY_ONE || ash_headway_plea_lag(t->plea) > ASH_HEADWAY_ONE;
 }
 
-/* Whether marked requests take a third longer without the window, when their lag is @open_lag. */
-static inline bool ash_headway_has_helped(const struct ash_headway *h, uint64_t open_lag)
-{
-	return 3 * open_lag >= 4 * h->lag;
-}
-
 static inline void ash_headway_resize(struct ash_headway *h, uint64_t rate)
 {
 	const struct ash_headway_tally *t = &h->tally;
@@ -361,8 +354,7 @@ static inline void ash_headway_resize(struct ash_headway *h, uint64_t rate)
 	if (h->bounded < ASH_HEADWAY_TRIAL_AFTER)
 		return;
 	if (t->plea) { /* other clients are yielding too, and an open window would undo that */
-		if (!ash_headway_has_helped(h, h->open_lag))
-			h->open_periods = ASH_HEADWAY_VERDICT_PERIODS;
+		h->open_periods = ASH_HEADWAY_VERDICT_PERIODS;
 		h->bounded = 0;
 		return;
 	}
@@ -377,7 +369,7 @@ static inline void ash_headway_resize(struct ash_headway *h, uint64_t rate)
  */
 static inline void ash_headway_conclude(struct ash_headway *h)
 {
-	if (h->tally.lag && !ash_headway_has_helped(h, h->tally.lag)) {
+	if (h->tally.lag && 3 * h->tally.lag < 4 * h->lag) {
 		h->open_periods = ASH_HEADWAY_VERDICT_PERIODS;
 		h->bounded = 0;
 	} else {
@@ -410,16 +402,6 @@ static inline void ash_headway_measure(struct ash_headway *h, uint64_t rate)
 	}
 }
 
-/*
- * The first open period is timed by the round trip of a queue that is still growing, and its
- * replies come in bunches. Its rate can exceed the link's by a fifth, which would leave nothing to
- * yield.
- */
-static inline bool ash_headway_has_measured(const struct ash_headway *h)
-{
-	return h->window_bytes != ASH_HEADWAY_OPEN || h->free_periods != 1;
-}
-
 static inline bool ash_headway_is_stuck(const struct ash_headway *h, uint64_t now_ns)
 {
 	return now_ns >= h->answered_ns + h->period_ns;
@@ -437,8 +419,6 @@ static inline void ash_headway_end_period(struct ash_headway *h, uint64_t now_ns
 		h->open_rate = rate;
 	else if (rate > h->open_rate)
 		h->open_rate += (rate - h->open_rate) / 4;
-	if (!t->deferred && t->lag > ASH_HEADWAY_ONE)
-		h->open_lag = t->lag;
 	if (t->lag && !h->tried_bytes)
 		h->lag = (3 * h->lag + t->lag) / 4;
 	if (h->open_periods && !h->tried_bytes) {
@@ -452,7 +432,7 @@ static inline void ash_headway_end_period(struct ash_headway *h, uint64_t now_ns
 			ash_headway_conclude(h);
 	} else if (t->deferred && ash_headway_is_stuck(h, now_ns)) {
 		h->window_bytes = ASH_HEADWAY_OPEN;
-	} else if (ash_headway_has_measured(h)) {
+	} else {
 		ash_headway_resize(h, rate);
 	}
 }

@@ -265,7 +265,7 @@ def start_migration(s, *target_options):
             file.truncate(512 * MIB)
         s.ashlar("device", "add", "--sds", sds, "--pool", "pool2", "--path", str(path))
     s.ashlar("wait", "healthy")
-    s.c.turnstile("rebalance")
+    s.c.turnstile("migration")
     s.ashlar("volume", "migrate", "v", "--pool", "pool2")
     wait_until("the migration", 20, lambda: s.c.messages("MIGRATION_STARTED"))
 

@@ -118,6 +118,7 @@ static void add_named(const struct seal_device *sd, Pb__SealReport *report)
 		pb__shards_on__init(on);
 		on->number = (uint32_t)number;
 		on->shards = named->counted;
+		on->of_lost = named->counted_lost;
 		report->named[report->n_named++] = on;
 	}
 }

@@ -97,9 +97,13 @@ static void count_holders(struct seal_summary *summary, const struct seal_view *
 	/* They cannot be moved. Maintenance need not wait, and a removal has the holder's count. */
 	unsigned abandoned = view->health.lost ? view->holders.damaged & view->holders.draining : 0;
 
-	for (unsigned i = 0; i < view->stub.k + view->stub.m; i++)
-		if (!(abandoned >> i & 1) && !named[i]->counting++)
+	for (unsigned i = 0; i < view->stub.k + view->stub.m; i++) {
+		if (abandoned >> i & 1)
+			continue;
+		named[i]->counting_lost |= view->health.lost;
+		if (!named[i]->counting++)
 			named[i]->meeting = named[i]->holder.incarnation;
+	}
 	summary->most_per_server = MAX(summary->most_per_server, view->spread.per_server);
 	summary->most_per_unit = MAX(summary->most_per_unit, view->spread.per_unit);
 }
@@ -291,8 +295,10 @@ static void abandon_pass(struct seal_device *sd)
 
 	for (size_t at = 0; (node = ash_htab_next(&sd->nodes, &at, NULL));)
 		node->counting = (struct seal_counts){0};
-	for (size_t at = 0; (named = ash_htab_next(&sd->named, &at, NULL));)
+	for (size_t at = 0; (named = ash_htab_next(&sd->named, &at, NULL));) {
 		named->counting = 0;
+		named->counting_lost = false;
+	}
 	for (unsigned kind = 0; kind < SEAL_KINDS; kind++)
 		seal_queue_withdraw(&sd->work[kind].queue);
 	sd->pass.number--;
@@ -373,9 +379,12 @@ static void publish_summary(struct seal_device *sd)
 	struct seal_named *named;
 
 	for (size_t at = 0; (named = ash_htab_next(&sd->named, &at, NULL));) {
-		sd->news |= named->counted != named->counting;
+		sd->news |= named->counted != named->counting ||
+			    named->counted_lost != named->counting_lost;
 		named->counted = named->counting;
+		named->counted_lost = named->counting_lost;
 		named->counting = 0;
+		named->counting_lost = false;
 		if (sd->pass.complete)
 			named->met = named->meeting;
 	}

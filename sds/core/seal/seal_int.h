@@ -63,6 +63,7 @@ struct seal_holder {
 struct seal_named {
 	struct seal_holder holder;
 	uint64_t counting, counted;
+	bool counting_lost, counted_lost; /* some of these belong to lost chunks */
 	uint64_t meeting, met; /* its incarnation in the running pass; in the last complete one */
 	uint64_t incarnation;  /* when the last pass began */
 	uint64_t reopened;     /* like Device.recheck, but raised by this primary: see recheck.c */

@@ -88,12 +88,9 @@ static bool is_replaced(struct sim_cluster *c, const struct sealed *lost)
 bool lost_chunk_make(struct sim_cluster *c, struct load *load)
 {
 	struct sealed at;
+	int v = shards_pick(c->shards, &at) ? volume_of(c, &at) : -1;
 	unsigned first;
-	int v;
 
-	/* Unreadable shards would evict their holders, and reads wait for those that may return. */
-	scrub_keep_sick_disks(c);
-	v = shards_pick(c->shards, &at) ? volume_of(c, &at) : -1;
 	if (v < 0)
 		return false;
 	sim_trace(c->w, "event=chunk_lost layer=%llu chunk=%llu", (unsigned long long)at.layer,

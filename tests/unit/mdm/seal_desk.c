@@ -102,6 +102,7 @@ static void fill_reports(struct seal_desk *s)
 		pb__shards_on__init(&s->on[i]);
 		s->on[i].number = i + 1;
 		s->on[i].shards = f->named[i + 1];
+		s->on[i].of_lost = f->of_lost >> i & 1;
 	}
 	for (unsigned i = 0; i < s->d.c.sdss; i++)
 		fill_report(s, i);

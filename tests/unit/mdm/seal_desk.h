@@ -15,6 +15,7 @@ struct seal_facts {
 	Pb__SealUse use;		    /* every primary's; its table is filled in */
 	uint64_t by_margin[3];		    /* of @use */
 	uint64_t named[SEAL_SERVERS + 1];   /* by device number */
+	unsigned of_lost;		    /* bit by server: it holds shards of lost chunks */
 	uint64_t held[SEAL_SERVERS];	    /* shards, by server */
 	uint64_t used_bytes, shard_bytes;   /* of every device */
 	uint64_t fewer_bytes[SEAL_SERVERS]; /* of both sizes, by server */

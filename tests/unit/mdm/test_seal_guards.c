@@ -238,6 +238,25 @@ static void shards_are_lost_after_the_grace_period(void **state)
 	desk_close(&s.d);
 }
 
+static void a_holder_of_a_lost_chunk_is_not_evicted(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	s.facts.use.degraded = s.facts.use.unavailable = s.facts.use.lost = 1;
+	s.facts.of_lost = 1U << 1;
+	seal_pass(&s, 1000);
+	assert_non_null(
+		strstr(seal_check_eviction(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]).message,
+		       "shards of lost chunks"));
+	assert_true(seal_check_eviction(s.d.svc, PB__KIND__KIND_SDS, s.d.c.sds[1]).code);
+	assert_false(seal_check_eviction(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[2]).code);
+	s.facts.use.degraded = s.facts.use.unavailable = s.facts.use.lost = s.facts.of_lost = 0;
+	seal_pass(&s, 1000);
+	assert_false(seal_check_eviction(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]).code);
+	desk_close(&s.d);
+}
+
 static void a_forced_removal_loses_no_chunk_unless_told_to(void **state)
 {
 	struct seal_desk s;
@@ -636,6 +655,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(only_an_administrator_gives_up_unreadable_shards),
 		cmocka_unit_test(protected_maintenance_waits_for_the_shards),
 		cmocka_unit_test(shards_are_lost_after_the_grace_period),
+		cmocka_unit_test(a_holder_of_a_lost_chunk_is_not_evicted),
 		cmocka_unit_test(a_forced_removal_loses_no_chunk_unless_told_to),
 		cmocka_unit_test(a_code_that_no_longer_fits_is_reported),
 		cmocka_unit_test(status_warns_before_the_memory_limit),

@@ -341,6 +341,16 @@ static void a_report_says_what_the_chunks_survive(void **state)
 	assert_int_equal(use(r)->narrowed_bytes, ASH_CHUNK_BYTES / 2 / 4);
 }
 
+static unsigned holders_of_lost_chunks(struct rig *r)
+{
+	const Pb__SealReport *sent = report(r);
+	unsigned count = 0;
+
+	for (size_t i = 0; i < sent->n_named; i++)
+		count += sent->named[i]->of_lost;
+	return count;
+}
+
 static void a_chunk_with_damaged_shards_is_lost_only_after_a_salvage(void **state)
 {
 	struct rig *r = *state;
@@ -349,12 +359,16 @@ static void a_chunk_with_damaged_shards_is_lost_only_after_a_salvage(void **stat
 	assert_true(seal_damage_add(&r->x->dev, NODE, CHUNK, SEAL, 0x7));
 	assert_int_equal(use(r)->lost, 0);
 	assert_int_equal(use(r)->by_margin[0], 1);
+	assert_int_equal(holders_of_lost_chunks(r), 0);
 	assert_non_null(next(r, SEAL_REPAIR));
 	seal_damage_salvaged(&r->x->dev, NODE, CHUNK, SEAL);
 	assert_int_equal(use(r)->lost, 1);
+	assert_int_equal(holders_of_lost_chunks(r), 6);
 	assert_null(next(r, SEAL_REPAIR));
 	run(r, 30);
 	assert_non_null(next(r, SEAL_REPAIR));
+	seal_damage_clear(r->x->dev.seal, NODE, CHUNK, SEAL, 0x7);
+	assert_int_equal(holders_of_lost_chunks(r), 0);
 }
 
 static void shards_leave_a_draining_device_and_a_crowded_fault_set(void **state)

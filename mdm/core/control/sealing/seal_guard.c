@@ -31,6 +31,7 @@ bool seal_is_stranded(struct mdm_service *svc, const Pb__Pool *pool, const Pb__D
 /* The holders of one pool, divided into an object's devices and the others. */
 struct holders {
 	unsigned inside, readable; /* the object's that stubs may name */
+	bool of_lost;		   /* one of them holds a shard of a lost chunk */
 	const Pb__Device *silent, *unverified;
 };
 
@@ -46,6 +47,7 @@ static struct holders find_holders(struct mdm_service *svc, const Pb__Pool *pool
 		if (mdm_belongs(svc->st, dev, kind, id)) {
 			h.inside++;
 			h.readable += is_readable(svc->st, dev);
+			h.of_lost |= seal_holds_lost(svc, dev);
 		} else if (is_readable(svc->st, dev)) {
 			if (!svc_heard_since(svc, dev->sds, asked_ns) || links_cut_ns(svc, dev->id))
 				h.silent = dev;
@@ -127,9 +129,18 @@ struct ash_error seal_check_eviction(struct mdm_service *svc, int kind, uint64_t
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		const struct seal_counts *sum;
 		struct ash_error err;
+		struct holders h;
 
-		if (!mdm_sealing_in_use(pool) || !find_holders(svc, pool, kind, id, 0).inside)
+		if (!mdm_sealing_in_use(pool))
 			continue;
+		h = find_holders(svc, pool, kind, id, 0);
+		if (!h.inside)
+			continue;
+		/* The chunk's other stripes need them, and its reads would wait for the device. */
+		if (h.of_lost)
+			return ash_error_make(ASH_E_IN_USE,
+					      "it holds shards of lost chunks (overwrite or "
+					      "discard those, see `ashlar status`)");
 		err = seal_check_absence(svc, pool, kind, id, true, 0);
 		sum = &seal_table(svc, pool->id)->sum;
 		if (ash_failed(&err) || sum->degraded > sum->lost)

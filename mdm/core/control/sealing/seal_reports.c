@@ -68,6 +68,7 @@ void seal_forget(struct mdm_service *svc)
 	free_all(&seal->reports, free_report);
 	free_all(&seal->nodes, free);
 	ash_htab_done(&seal->named);
+	ash_htab_done(&seal->of_lost);
 }
 
 void seal_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from)
@@ -286,6 +287,8 @@ static size_t add_report(struct mdm_service *svc, const Pb__Device *dev, const P
 		if (on->number && on->shards)
 			put(&seal->named, on->number,
 			    (void *)(before + MIN(on->shards, UINT32_MAX)));
+		if (on->number && on->of_lost)
+			put(&seal->of_lost, on->number, seal);
 	}
 	return r->n_uses;
 }
@@ -327,6 +330,7 @@ static void tally(struct mdm_service *svc)
 
 	free_all(&seal->nodes, free);
 	ash_htab_done(&seal->named);
+	ash_htab_done(&seal->of_lost);
 	for (size_t at = 0; (t = ash_htab_next(&seal->tables, &at, NULL));)
 		reset_sums(svc, t);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
@@ -368,6 +372,11 @@ struct seal_table *seal_table(struct mdm_service *svc, uint64_t id)
 uint64_t seal_named(struct mdm_service *svc, const Pb__Device *dev)
 {
 	return dev->number ? (uintptr_t)ash_htab_get(&seal_of(svc)->named, dev->number) : 0;
+}
+
+bool seal_holds_lost(struct mdm_service *svc, const Pb__Device *dev)
+{
+	return dev->number && ash_htab_get(&seal_of(svc)->of_lost, dev->number);
 }
 
 void seal_counts_add_node(struct mdm_service *svc, struct seal_counts *to, uint64_t node)

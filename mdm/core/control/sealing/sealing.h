@@ -59,6 +59,7 @@ struct svc_seal {
 	struct ash_htab reports; /* by device; private to seal_reports.c */
 	struct ash_htab nodes;	 /* struct seal_counts */
 	struct ash_htab named;	 /* by device number: the shards that stubs name there */
+	struct ash_htab of_lost; /* by device number: it holds shards of lost chunks */
 	uint64_t version;	 /* of the map that @tables follow */
 	uint64_t idle_version;	 /* of a map in which no volume has a seal_request */
 	uint64_t tally_ns, step_ns, balance_ns;
@@ -77,6 +78,7 @@ struct seal_table *seal_table(struct mdm_service *svc, uint64_t id);
 /* The last report of a device that is open, or NULL. */
 const Pb__SealReport *seal_report(struct mdm_service *svc, const Pb__Device *dev);
 uint64_t seal_named(struct mdm_service *svc, const Pb__Device *dev);
+bool seal_holds_lost(struct mdm_service *svc, const Pb__Device *dev);
 void seal_counts_add(struct seal_counts *to, const struct seal_counts *from);
 /* Adds the counts of @node, if it has any. */
 void seal_counts_add_node(struct mdm_service *svc, struct seal_counts *to, uint64_t node);

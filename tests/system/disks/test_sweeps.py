@@ -95,14 +95,11 @@ def test_a_volume_that_a_restore_gave_up_cannot_return_and_is_swept(make_cluster
     s.control("start", "sds")
     restore(s, "--accept-data-loss")
     s.verify()
-    s.create("brief", chunks=1)
-    lose_sds3(s)
-    purge(s, "brief")
-    wait_excused(s, "sds3-d1")
+    logs = [pathlib.Path(s.node(sds)["log"]) for sds in ("sds1", "sds2", "sds3")]
+    wait_until("the sweeps", 30, lambda: all("event=device_swept" in log.read_text() for log in logs))
     s.verify()
     purge(s, "v")
-    s.control("start", "sds3")
-    wait_until("the sweep", 30, lambda: s.wait_up("sds3-d1") and not used(s)["sds3-d1"])
+    wait_until("all space to return", 30, lambda: not any(used(s).values()))
 
     lose_maps(s)
     import_backup(s, s.dir / "newer")

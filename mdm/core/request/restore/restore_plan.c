@@ -474,6 +474,14 @@ static void adopt_labels(const struct planner *p)
 	}
 }
 
+/* No tombstone names a volume or snapshot that the state lacks, so only a sweep frees it. */
+static void sweep_lost_nodes(struct mdm_state *st)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->incarnation && mdm_gate_enabled(st, ASH_GATE_AGING))
+			dev->sweep_below = st->next_id;
+}
+
 static struct ash_error start_epoch(struct planner *p, uint64_t unix_ms)
 {
 	struct mdm_state *st = p->st;
@@ -518,6 +526,8 @@ static struct ash_error start_epoch(struct planner *p, uint64_t unix_ms)
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (p->incomplete && !pool->table)
 			mdm_note_loss(st, pool->id);
+	if (p->incomplete && p->asked->accept_loss)
+		sweep_lost_nodes(st);
 	restore_replication(p->backup, st, p->asked->accept_loss, p->plan);
 	return result.err;
 }

@@ -10,6 +10,12 @@ import sys
 from lib.changed_blocks import Options
 from lib.env import BIN, ROOT, preload
 from lib.heap import counting_environment, heap_of
+from lib.wait import wait_until
+
+
+def has_saved_mdms(state_dir: str) -> bool:
+    """The first connection that lasts saves them in a third thread, whose stack and TLS table glibc then caches."""
+    return os.path.exists(os.path.join(state_dir, "mdms")) and len(os.listdir("/proc/self/task")) <= 2
 
 
 def growth(state_dir: str, volume_name: str, count: int) -> list[int]:
@@ -21,6 +27,7 @@ def growth(state_dir: str, volume_name: str, count: int) -> list[int]:
             assert not lib.ash_connect(c.byref(options), c.byref(cluster), why), why.value
             assert not lib.ash_open(cluster, volume_name.encode(), 0, 30000, c.byref(volume), why), why.value
             assert not lib.ash_pwrite(volume, bytes(4096), c.c_size_t(4096), c.c_uint64(0), 0)
+            wait_until("the saved addresses", 30, lambda: has_saved_mdms(state_dir))
             lib.ash_close(volume)
             lib.ash_disconnect(cluster)
         heaps.append(heap_of(os.environ["ASHLAR_HEAP_DIR"], os.getpid()))

@@ -106,6 +106,18 @@ set_tests_properties(model_minimum_full_link PROPERTIES LABELS unit TIMEOUT 600
 add_test(NAME model_minimum_large_writes COMMAND ashlar-bench-cluster ${crowded_model} --depth 32 --write-size 1MiB)
 set_tests_properties(model_minimum_large_writes PROPERTIES LABELS unit TIMEOUT 600
   PASS_REGULAR_EXPRESSION "guest_missed=0/2 [^\n]* iops=(9[6-9]|1[01][0-9])[0-9] ")
+# With these seeds, the first 16 replies arrive up to 19% faster than the link carries them.
+foreach(seed 2 3 5 9)
+  add_test(NAME model_minimum_large_writes_seed_${seed} COMMAND ashlar-bench-cluster ${crowded_model} --depth 32 --write-size 1MiB
+    --seed ${seed})
+  set_tests_properties(model_minimum_large_writes_seed_${seed} PROPERTIES LABELS unit TIMEOUT 600
+    PASS_REGULAR_EXPRESSION "guest_missed=0/2 [^\n]* iops=(9[6-9]|1[01][0-9])[0-9] ")
+endforeach()
+# The window stays at its bound. The minimum needs more than the 9% that its client would yield to a plea.
+add_test(NAME model_minimum_large_writes_lasting COMMAND ashlar-bench-cluster ${crowded_model} --depth 32 --write-size 1MiB
+  --measure 12)
+set_tests_properties(model_minimum_large_writes_lasting PROPERTIES LABELS unit TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "guest_missed=0/12 [^\n]* iops=(9[6-9]|1[01][0-9])[0-9] ")
 # The guest is another process on that host. Without the minimum, it gets under 400 IOPS.
 add_test(NAME model_minimum_other_process COMMAND ashlar-bench-cluster ${crowded_model} --depth 128 --reads 100 --guest-reads 100
   --guest-client process)

@@ -28,6 +28,7 @@
 #define ASH_HEADWAY_PERIOD_MS 20U	  /* at least, and two round trips */
 #define ASH_HEADWAY_PERIOD_MAX_MS 250U
 #define ASH_HEADWAY_PERIOD_REQUESTS 16U	  /* that make a usable rate */
+#define ASH_HEADWAY_FIRST_REQUESTS 128U	  /* that make the rate on which the bounds rest */
 #define ASH_HEADWAY_CALM_NS 2000000000ULL /* without a late period, until the window ends */
 #define ASH_HEADWAY_TRIAL_AFTER 16	  /* periods at the bound; see ash_headway_conclude() */
 #define ASH_HEADWAY_TRIAL_PERIODS 2U
@@ -82,6 +83,7 @@ struct ash_headway {
 	uint64_t mean_rate;	       /* a moving average */
 	uint64_t full_rate;	       /* open_rate over several periods; 0: not measured yet */
 	uint64_t lag;		       /* a moving average, outside trials */
+	uint64_t open_lag;	       /* of the last late period in which nothing was deferred */
 	uint64_t flight_us;    /* in which the senders transferred their windows; 0: unknown */
 	uint64_t tried_bytes;  /* the window that is on trial, or 0 */
 	uint32_t open_periods; /* of a trial, or for which only pleas count */
@@ -325,6 +327,12 @@ static inline bool ash_headway_is_late(const struct ash_headway_tally *t)
 	return t->lag > ASH_HEADWAY_ONE || ash_headway_plea_lag(t->plea) > ASH_HEADWAY_ONE;
 }
 
+/* Whether marked requests take a third longer without the window, when their lag is @open_lag. */
+static inline bool ash_headway_has_helped(const struct ash_headway *h, uint64_t open_lag)
+{
+	return 3 * open_lag >= 4 * h->lag;
+}
+
 static inline void ash_headway_resize(struct ash_headway *h, uint64_t rate)
 {
 	const struct ash_headway_tally *t = &h->tally;
@@ -354,7 +362,8 @@ static inline void ash_headway_resize(struct ash_headway *h, uint64_t rate)
 	if (h->bounded < ASH_HEADWAY_TRIAL_AFTER)
 		return;
 	if (t->plea) { /* other clients are yielding too, and an open window would undo that */
-		h->open_periods = ASH_HEADWAY_VERDICT_PERIODS;
+		if (!ash_headway_has_helped(h, h->open_lag))
+			h->open_periods = ASH_HEADWAY_VERDICT_PERIODS;
 		h->bounded = 0;
 		return;
 	}
@@ -369,7 +378,7 @@ static inline void ash_headway_resize(struct ash_headway *h, uint64_t rate)
  */
 static inline void ash_headway_conclude(struct ash_headway *h)
 {
-	if (h->tally.lag && 3 * h->tally.lag < 4 * h->lag) {
+	if (h->tally.lag && !ash_headway_has_helped(h, h->tally.lag)) {
 		h->open_periods = ASH_HEADWAY_VERDICT_PERIODS;
 		h->bounded = 0;
 	} else {
@@ -419,6 +428,8 @@ static inline void ash_headway_end_period(struct ash_headway *h, uint64_t now_ns
 		h->open_rate = rate;
 	else if (rate > h->open_rate)
 		h->open_rate += (rate - h->open_rate) / 4;
+	if (!t->deferred && t->lag > ASH_HEADWAY_ONE)
+		h->open_lag = t->lag;
 	if (t->lag && !h->tried_bytes)
 		h->lag = (3 * h->lag + t->lag) / 4;
 	if (h->open_periods && !h->tried_bytes) {
@@ -451,11 +462,16 @@ static inline void ash_headway_begin_period(struct ash_headway *h, uint64_t now_
 	h->tally = (struct ash_headway_tally){0};
 }
 
+/*
+ * Large replies come in bunches, so the rate of a few can exceed the link's by a fifth. If the
+ * first period measured that, the window would have nothing to yield.
+ */
 static inline bool ash_headway_period_is_over(const struct ash_headway *h, uint64_t now_ns)
 {
+	uint64_t requests = h->open_rate ? ASH_HEADWAY_PERIOD_REQUESTS : ASH_HEADWAY_FIRST_REQUESTS;
+
 	return now_ns >= h->began_ns + h->period_ns &&
-	       (h->tally.requests >= ASH_HEADWAY_PERIOD_REQUESTS ||
-		ash_headway_is_stuck(h, now_ns) ||
+	       (h->tally.requests >= requests || ash_headway_is_stuck(h, now_ns) ||
 		now_ns >= h->began_ns + ASH_HEADWAY_PERIOD_MAX_MS * ASH_HEADWAY_MS_NS);
 }
 

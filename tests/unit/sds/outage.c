@@ -115,3 +115,15 @@ void discard_sealed(struct side *x, unsigned first, unsigned blocks)
 					    .first_block = (uint16_t)first,
 					    .blocks = (uint16_t)blocks});
 }
+
+int witness_setup(void **state)
+{
+	struct pair *p;
+
+	pair_setup(state);
+	p = *state;
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
+	ash_map_pool(p->x->s.map, p->x->pg.pool->id)->rebuild_grace_ms = WITNESS_GRACE_MS;
+	pair_write(p, 0, 3, 'a');
+	return 0;
+}

@@ -6,6 +6,7 @@
 #include "tests/unit/sds/sealed_pair.h"
 
 #define RESYNC_TICKS 20
+#define WITNESS_GRACE_MS 30000
 
 void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t cold_incarnation);
 void next_row(struct pair *p);
@@ -20,5 +21,6 @@ void expect_reported(const struct pair *p, unsigned first, unsigned blocks);
 void set_stub(struct side *x, struct sds_stub *stub);
 void strip(struct side *x, struct sds_stub *stub);
 void discard_sealed(struct side *x, unsigned first, unsigned blocks);
+int witness_setup(void **state);
 
 #endif

@@ -164,3 +164,13 @@ const struct seal_candidate *next(struct rig *r, enum seal_kind kind)
 {
 	return seal_queue_head(&r->x->dev.seal->work[kind].queue);
 }
+
+struct seal_job *start_seal_job(struct rig *r)
+{
+	struct seal_candidate candidate = {NODE, CHUNK, 0, SEAL_NO_ENTRY};
+	struct seal_job *job =
+		seal_job_new(&r->x->dev, SEAL_OVERLAY, seal_node_of(&r->x->dev, NODE), &candidate);
+
+	job->stub = (struct sds_stub){.k = 4, .m = 2, .device = {1, 2, 3, 4, 5, 6}};
+	return job;
+}

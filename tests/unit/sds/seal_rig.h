@@ -33,5 +33,6 @@ void submit(struct rig *r, struct sds_store_op op);
 void write_chunk(struct rig *r, uint64_t chunk);
 void add_stub(struct rig *r, uint64_t chunk, unsigned without);
 const struct seal_candidate *next(struct rig *r, enum seal_kind kind);
+struct seal_job *start_seal_job(struct rig *r);
 
 #endif

@@ -702,3 +702,12 @@ void pair_expect_equal(const struct pair *p, uint64_t layer)
 	assert_memory_equal(&stub[0], &stub[1], sizeof(stub[0]));
 	assert_memory_equal(states[0], states[1], sizeof(states[0]));
 }
+
+unsigned pair_position_of(const struct pair *p, uint8_t op, uint64_t node)
+{
+	for (unsigned i = 0; i < p->sent_count; i++)
+		if (p->sent[i].op == op && p->sent[i].node == node)
+			return i;
+	fail_msg("no %s was sent", ash_op_text(op));
+	return 0;
+}

@@ -117,5 +117,6 @@ bool side_has(const struct side *x, uint64_t node);
 void pair_expect_equal(const struct pair *p, uint64_t layer);
 /* The pair bypasses the connection, which would note that the secondary has answered a write. */
 void pair_note_unflushed(struct pair *p);
+unsigned pair_position_of(const struct pair *p, uint8_t op, uint64_t node);
 
 #endif

@@ -17,20 +17,6 @@
 #include "tests/unit/sds/outage.h"
 #include "tests/unit/sds/store_tamper.h"
 
-#define GRACE_MS 30000
-
-static int setup(void **state)
-{
-	struct pair *p;
-
-	pair_setup(state);
-	p = *state;
-	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
-	ash_map_pool(p->x->s.map, p->x->pg.pool->id)->rebuild_grace_ms = GRACE_MS;
-	pair_write(p, 0, 3, 'a');
-	return 0;
-}
-
 static struct sds_block_id block_id(unsigned block)
 {
 	return (struct sds_block_id){NODE, CHUNK, (uint16_t)block};
@@ -233,7 +219,7 @@ static void a_corrupt_block_waits_for_a_stale_replica_that_starts_late(void **st
 	set_witness_device(p, PB__DEVICE_STATE__DEVICE_DOWN, 0);
 	assert_int_equal(read_status(p, 0), ASH_ST_OK);
 	assert_int_equal(read_status(p, 1), ASH_ST_STALE);
-	p->x->pg.witnesses.restarted_ns -= GRACE_MS * MS;
+	p->x->pg.witnesses.restarted_ns -= WITNESS_GRACE_MS * MS;
 	assert_int_equal(read_status(p, 2), ASH_ST_MEDIUM);
 	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
 	pair_expect(p, "aaa.");
@@ -374,7 +360,7 @@ static void a_served_block_stays_when_the_witness_returns(void **state)
 	set_witness_device(p, PB__DEVICE_STATE__DEVICE_DOWN, 0);
 	outage(p, false);
 	make_unverified(p->x, 1, 'b');
-	p->x->pg.witnesses.restarted_ns -= GRACE_MS * MS;
+	p->x->pg.witnesses.restarted_ns -= WITNESS_GRACE_MS * MS;
 	pair_expect(p, "aba.");
 	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
 	pair_expect(p, "aba.");
@@ -534,7 +520,7 @@ static void a_last_replica_waits_for_checksums_instead_of_stamping(void **state)
 static void pass_the_grace_period(struct side *x)
 {
 	settle_turn(&x->s);
-	x->w.port.turn_ns = x->w.now_ns += GRACE_MS * MS;
+	x->w.port.turn_ns = x->w.now_ns += WITNESS_GRACE_MS * MS;
 	x->s.ticked = true;
 	settle_turn(&x->s);
 }
@@ -699,201 +685,9 @@ static void of_two_disks_of_a_server_the_one_that_left_last_answers(void **state
 	ash_list_remove(&older.link);
 }
 
-/* ------------------------------------------------------------ sealed chunks */
-
-static void write_alone(struct side *x, unsigned block, uint8_t with)
-{
-	fill(x, with);
-	side_store(x, (struct sds_store_op){.kind = SDS_STORE_WRITE,
-					    .node = NODE,
-					    .first_block = (uint16_t)block,
-					    .blocks = 1});
-}
-
-/* Puts the shards of an overlay that has cooled down. The stub is not committed. */
-static void prepare_seal(struct pair *p)
-{
-	struct side *sides[] = {p->x, p->y};
-
-	for (unsigned i = 0; i < 2; i++) {
-		sds_store_mark(sides[i]->dev.store, 2);
-		sds_store_equal(sides[i]->dev.store, NODE, CHUNK, 2);
-	}
-	pair_prepare(p, NODE);
-	op_seal_close(&p->task);
-}
-
-static void crash_and_expect(struct pair *p, const char *contents, unsigned first, unsigned blocks)
-{
-	outage(p, false);
-	resync(p);
-	pair_expect(p, contents);
-	pair_expect_equal(p, NODE);
-	expect_reported(p, first, blocks);
-}
-
-/* Each of these changes has reached only @ahead. */
-static void seal_in_flight(struct pair *p, struct side *ahead)
-{
-	prepare_seal(p);
-	set_stub(ahead, &p->stub);
-	crash_and_expect(p, "aaa.", 0, 0);
-}
-
-static void strip_in_flight(struct pair *p, struct side *ahead)
-{
-	prepare_seal(p);
-	set_stub(p->x, &p->stub);
-	set_stub(p->y, &p->stub);
-	strip(ahead, &p->stub);
-	crash_and_expect(p, "aaa.", 0, 0);
-}
-
-static void reseal_in_flight(struct pair *p, struct side *ahead)
-{
-	pair_seal(p, NODE);
-	pair_write(p, 2, 2, 'b');
-	prepare_seal(p);
-	set_stub(ahead, &p->stub);
-	crash_and_expect(p, "aabb.", 0, 0);
-}
-
-static void move_in_flight(struct pair *p, struct side *ahead)
-{
-	pair_seal(p, NODE);
-	p->stub.device[0] += 20;
-	set_stub(ahead, &p->stub);
-	crash_and_expect(p, "aaa.", 0, 0);
-}
-
-static void unseal_in_flight(struct pair *p, struct side *ahead)
-{
-	pair_seal(p, NODE);
-	for (unsigned block = 0; block < 3; block++) {
-		write_alone(p->x, block, 'a');
-		write_alone(p->y, block, 'a');
-	}
-	discard_sealed(ahead, 0, ASH_CHUNK_BLOCKS);
-	crash_and_expect(p, "aaa.", 0, 0);
-}
-
-static void on_either_replica(void **state, void (*story)(struct pair *p, struct side *ahead))
-{
-	struct pair *p = *state;
-
-	story(p, p->x);
-	pair_teardown(state);
-	setup(state);
-	p = *state;
-	story(p, p->y);
-}
-
-static void a_seal_in_flight_is_no_difference(void **state)
-{
-	on_either_replica(state, seal_in_flight);
-}
-
-static void a_strip_in_flight_is_no_difference(void **state)
-{
-	on_either_replica(state, strip_in_flight);
-}
-
-static void a_reseal_in_flight_is_no_difference(void **state)
-{
-	on_either_replica(state, reseal_in_flight);
-}
-
-static void a_shard_move_in_flight_is_no_difference(void **state)
-{
-	on_either_replica(state, move_in_flight);
-}
-
-static void an_unsealing_in_flight_is_no_difference(void **state)
-{
-	on_either_replica(state, unseal_in_flight);
-}
-
-static void a_lost_discard_of_sealed_blocks_is_reported(void **state)
-{
-	struct pair *p = *state;
-
-	pair_seal(p, NODE);
-	discard_sealed(p->y, 1, 1);
-	crash_and_expect(p, "aaa.", 1, 1);
-}
-
-static void a_lost_discard_of_a_whole_stub_is_reported(void **state)
-{
-	struct pair *p = *state;
-
-	pair_seal(p, NODE);
-	discard_sealed(p->y, 0, ASH_CHUNK_BLOCKS);
-	crash_and_expect(p, "aaa.", 0, 3);
-}
-
-static void a_lost_discard_of_an_overlay_and_its_stub_is_reported(void **state)
-{
-	struct pair *p = *state;
-
-	pair_seal(p, NODE);
-	pair_write(p, 1, 2, 'b');
-	discard_sealed(p->y, 1, 1);
-	side_store(p->y,
-		   (struct sds_store_op){
-			   .kind = SDS_STORE_DISCARD, .node = NODE, .first_block = 1, .blocks = 1});
-	crash_and_expect(p, "abb.", 1, 1);
-}
-
-static void a_stub_that_only_the_witness_has_is_reported(void **state)
-{
-	struct pair *p = *state;
-
-	pair_seal(p, NODE);
-	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
-	crash_and_expect(p, "....", 0, 3);
-}
-
-static void a_lost_write_over_a_stub_is_reported(void **state)
-{
-	struct pair *p = *state;
-
-	pair_seal(p, NODE);
-	write_alone(p->y, 1, 'b');
-	crash_and_expect(p, "aaa.", 0, ASH_CHUNK_BLOCKS);
-}
-
-static void a_lost_write_that_the_witness_has_sealed_is_reported(void **state)
-{
-	struct pair *p = *state;
-
-	pair_seal(p, NODE);
-	write_alone(p->y, 1, 'b');
-	p->stub.seal++;
-	set_stub(p->y, &p->stub);
-	strip(p->y, &p->stub);
-	crash_and_expect(p, "aaa.", 0, 3);
-}
-
-static void a_witness_of_an_earlier_release_differs_in_the_whole_stub(void **state)
-{
-	struct pair *p = *state;
-	uint64_t blocks[STUB_DETAIL_WORDS];
-	struct stub_detail here, there;
-
-	pair_seal(p, NODE);
-	here = stub_detail_of(p->x->dev.store, sds_twin(NODE), CHUNK);
-	for (unsigned discarded = 0; discarded < 2; discarded++) {
-		there = stub_detail_of(p->y->dev.store, sds_twin(NODE), CHUNK);
-		stub_detail_compare(&here, &there.hash, sizeof(there.hash), blocks);
-		for (unsigned w = 0; w < STUB_DETAIL_WORDS; w++)
-			assert_int_equal(blocks[w], discarded ? UINT64_MAX : 0);
-		discard_sealed(p->y, 1, 1);
-	}
-}
-
 int main(int argc, char **argv)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, pair_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, witness_setup, pair_teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(a_read_takes_a_corrupt_block_from_the_witness),
 		TEST(a_repair_that_was_read_survives_a_loss_of_the_cache),
@@ -938,18 +732,6 @@ int main(int argc, char **argv)
 		TEST(a_read_waits_for_a_stale_replica_after_a_pause),
 		TEST(an_unreachable_stale_replica_delays_only_the_first_read),
 		TEST(of_two_disks_of_a_server_the_one_that_left_last_answers),
-		TEST(a_seal_in_flight_is_no_difference),
-		TEST(a_strip_in_flight_is_no_difference),
-		TEST(a_reseal_in_flight_is_no_difference),
-		TEST(a_shard_move_in_flight_is_no_difference),
-		TEST(an_unsealing_in_flight_is_no_difference),
-		TEST(a_lost_discard_of_sealed_blocks_is_reported),
-		TEST(a_lost_discard_of_a_whole_stub_is_reported),
-		TEST(a_lost_discard_of_an_overlay_and_its_stub_is_reported),
-		TEST(a_stub_that_only_the_witness_has_is_reported),
-		TEST(a_lost_write_over_a_stub_is_reported),
-		TEST(a_lost_write_that_the_witness_has_sealed_is_reported),
-		TEST(a_witness_of_an_earlier_release_differs_in_the_whole_stub),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

@@ -56,8 +56,8 @@ static bool has_room(const struct sds_pg *pg, enum equalize_slot slot)
 }
 
 /*
- * Only one of a PG's late replicas is urgent. The jobs of another would become subject to the
- * policy when the first has caught up, and then keep their slots.
+ * Only one of a PG's late replicas is urgent, because the policy applies again as soon as one has
+ * caught up.
  */
 static bool is_urgent(const struct sds_pg *pg, const struct sds_returned *r)
 {
@@ -273,6 +273,18 @@ static bool is_obsolete(const struct sds_equalizer *job)
 	return !r || y->pg->dev != y->dev || !peer_holds(y->peer, returned_in_row(y->pg, r));
 }
 
+/*
+ * Another replica has caught up first, so the job would keep its slot at the policy's pace. It ends
+ * between two steps, when no transfer is in flight, and the catch-up starts a paced one.
+ */
+static bool is_overtaken(const struct sds_equalizer *job)
+{
+	const struct sds_sync *y = &job->sync;
+
+	return job->slot == EQUALIZE_URGENT && !y->awaited && y->lane[0].sub == LANE_READY &&
+	       !pg_is_urgent(y->pg);
+}
+
 bool equalize_turn(struct sds *s)
 {
 	struct sds_equalizers *all = all_of(s);
@@ -284,6 +296,8 @@ bool equalize_turn(struct sds *s)
 
 		if (is_obsolete(job))
 			sync_fail(y, "the PG map entry changed", 0);
+		else if (is_overtaken(job))
+			sync_fail(y, "the PG has got a second replica", 0);
 		if (!y->failed && (y->kick || s->repair->step_ended)) {
 			y->kick = false;
 			equalizer_advance(job);

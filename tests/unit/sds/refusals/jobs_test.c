@@ -326,6 +326,61 @@ static void a_late_replica_is_dropped_once_the_table_of_ranges_has_overflowed(vo
 	assert_int_equal(p->x->pg.want.device, OTHER);
 }
 
+static const struct sds_equalizer *urgent_job(const struct pair *p)
+{
+	const struct sds_equalizers *all = &p->x->s.repair->equalizers;
+
+	for (unsigned i = 0; i < all->running; i++)
+		if (all->job[i]->task == EQUALIZE_RANGE && all->job[i]->slot == EQUALIZE_URGENT)
+			return all->job[i];
+	return NULL;
+}
+
+/* A late replica lacks a chunk, and its PG depends on one disk. */
+static void start_catch_up(struct pair *p)
+{
+	outage(p, false);
+	set_return(p, ASH_RETURN_AWAITED);
+	pair_write(p, 0, ASH_CHUNK_BLOCKS, 'n');
+	p->deliveries = 4;
+	set_return(p, ASH_RETURN_CATCHING_UP);
+	pair_pass(p, 1);
+}
+
+static void add_returned_third(struct pair *p, enum ash_return_state state)
+{
+	p->x->row.replicas = 3;
+	p->x->row.replica[2] = (struct ash_replica){.device = THIRD,
+						    .sds = 3,
+						    .incarnation = 1,
+						    .state = ASH_REPLICA_BUILDING,
+						    .returned = (uint8_t)state,
+						    .left_gen = p->x->row.shrunk_at};
+	next_row(p);
+}
+
+/* The policy applies from then on, so the job would keep other PGs from their second replica. */
+static void a_catch_up_that_is_overtaken_gives_up_its_urgent_slot(void **state)
+{
+	struct pair *p = *state;
+
+	start_catch_up(p);
+	assert_non_null(urgent_job(p));
+	add_returned_third(p, ASH_RETURN_PROMOTABLE);
+	pair_pass(p, 1);
+	assert_true(urgent_job(p) && !urgent_job(p)->sync.failed); /* a step is in flight */
+	for (unsigned i = 0; urgent_job(p); i++) {
+		p->deliveries = 1;
+		pair_pass(p, 1);
+		assert_true(i < 100);
+	}
+	assert_int_equal(returned_find(&p->x->pg, OTHER)->owed, 1);
+	p->deliveries = -1;
+	pair_pass(p, RESYNC_TICKS);
+	assert_int_equal(p->x->pg.want.action, PB__PG_ACTION__PG_CAUGHT_UP);
+	pair_expect_equal(p, NODE);
+}
+
 /* The third replica is still starting, and may have the block that the other two have lost. */
 static void an_equalizer_gives_way_while_a_witness_is_awaited(void **state)
 {
@@ -440,6 +495,7 @@ int main(void)
 		PAIR_TEST(an_equalizer_ends_when_its_pool_is_regrouped),
 		PAIR_TEST(an_equalizer_ends_if_its_layer_is_retired_during_the_listing),
 		PAIR_TEST(a_late_replica_is_dropped_once_the_table_of_ranges_has_overflowed),
+		PAIR_TEST(a_catch_up_that_is_overtaken_gives_up_its_urgent_slot),
 		PAIR_TEST(an_equalizer_gives_way_while_a_witness_is_awaited),
 		PAIR_TEST(a_new_primary_whose_device_is_gone_leaves),
 		PAIR_TEST(a_stray_chunk_is_freed),

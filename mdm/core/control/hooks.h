@@ -57,8 +57,6 @@ struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Dri
 struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
 /* Whether a drill has taken devices of @pool, and gives them back if writes need them. */
 bool drill_has_borrowed(struct mdm_service *svc, const Pb__Pool *pool);
-/* Whether a stored drill has hit @pool. */
-bool drill_has_hit(const struct mdm_state *st, const Pb__Pool *pool);
 /* Reports. They do nothing while no drill runs. */
 void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report);
 void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,

@@ -305,6 +305,23 @@ static void writes_wait_until_the_replicas_have_moved_back(void **state)
 	assert_false(is_lent());
 }
 
+/* New devices make the old ones look crowded, as the return of a target does. */
+static void a_new_leader_lends_nothing_for_a_later_rebalance(void **state)
+{
+	abort_after_the_rebuild();
+	w.copying = true;
+	pass(30000);
+	assert_false(is_lent());
+	w.copying = false;
+	add_server(&w.d, w.set[0]);
+	add_server(&w.d, w.set[1]);
+	pass(10000);
+	assert_true(ask_work(&w.d, "rebalance").groups_left);
+	change_leader();
+	pass(10000);
+	assert_false(is_lent());
+}
+
 static void no_write_waits_for_a_rebalance_that_is_stuck(void **state)
 {
 	abort_after_the_rebuild();
@@ -620,6 +637,7 @@ int main(void)
 		TEST(a_write_that_waits_ends_the_fault),
 		TEST(no_write_waits_for_a_target_that_has_died),
 		TEST(writes_wait_until_the_replicas_have_moved_back),
+		TEST(a_new_leader_lends_nothing_for_a_later_rebalance),
 		TEST(no_write_waits_for_a_rebalance_that_is_stuck),
 		TEST(the_fault_ends_before_a_rebuild_that_no_longer_fits),
 		TEST(a_request_that_needs_the_space_of_the_target_ends_the_fault),

@@ -311,16 +311,6 @@ bool drill_has_borrowed(struct mdm_service *svc, const Pb__Pool *pool)
 	return false;
 }
 
-bool drill_has_hit(const struct mdm_state *st, const Pb__Pool *pool)
-{
-	const Pb__Drills *all = mdm_drills(st);
-
-	for (size_t i = 0; i < all->n_drills; i++)
-		if (mdm_drill_hits_pool(st, all->drills[i], pool->id))
-			return true;
-	return false;
-}
-
 /* Whether @cmd fits with the target, but would be refused or starve thin volumes without it. */
 static bool needs_target(struct mdm_service *svc, const Pb__Drill *d, const Pb__Command *cmd,
 			 const Pb__Pool *pool)

@@ -17,8 +17,9 @@ struct svc_ledger {
 	uint64_t update_ns;			/* the next */
 	uint64_t layout_version, thick_version; /* pg_usage.c: of the maps that it last followed */
 	bool totals_are_current;
-	bool stale; /* an admitted command was applied since the last update */
-	bool known; /* all SDSs have reported to this leader */
+	bool stale;	/* an admitted command was applied since the last update */
+	bool known;	/* all SDSs have reported to this leader */
+	bool took_over; /* the shares have been updated since then */
 };
 
 CONTROLLER_STATE(ledger, svc_ledger)

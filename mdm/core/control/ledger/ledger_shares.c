@@ -124,9 +124,20 @@ static bool is_moving_back(struct mdm_service *svc, const Pb__Pool *pool,
 	       now < p->moved_ns + STUCK_MS * SVC_MS && is_crowded(svc, pool, l->pg_bytes);
 }
 
+/* The SDSs keep the previous leader's shares until all of them have reported to this one. */
+static bool is_lent_by_predecessor(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	if (ledger_of(svc)->took_over)
+		return false;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && svc_dev(svc, dev->id)->stats.lent)
+			return true;
+	return false;
+}
+
 /*
  * Writes wait for the space that a drill has taken. Afterwards, a primary must not fail a write
- * that a secondary has refused under the smaller share. A new leader assumes the worst.
+ * that a secondary has refused under the smaller share.
  */
 static bool is_lent(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
 		    uint64_t now)
@@ -137,7 +148,7 @@ static bool is_lent(struct mdm_service *svc, const Pb__Pool *pool, const struct 
 		p->repaid_ns = p->moved_ns = 0;
 		return true;
 	}
-	if (p->share ? !p->share->lent : !drill_has_hit(svc->st, pool))
+	if (!(p->share && p->share->lent) && !is_lent_by_predecessor(svc, pool))
 		return false;
 	if (!ledger_of(svc)->known || is_moving_back(svc, pool, l, now)) {
 		p->repaid_ns = 0;
@@ -192,6 +203,7 @@ void ledger_update(struct mdm_service *svc)
 		if (!pool->table)
 			update_pool(svc, pool, svc_now(svc));
 	ledger_of(svc)->stale = false;
+	ledger_of(svc)->took_over = ledger_of(svc)->known;
 }
 
 void ledger_tick(struct mdm_service *svc, uint64_t now)

@@ -213,7 +213,8 @@ json_t *drill_report_json(const struct drill_story *s, const struct drill_facts 
 					      ash_json_policy(&s->plan->rebalance), "grace_seconds",
 					      (int)s->plan->grace_s, "phases", phases_json(f)));
 	json_object_set_new(all, "rehearse", json_boolean(s->plan->rehearsed));
-	json_object_set_new(all, "drill", s->stored ? drill_stored_json(s->stored) : json_null());
+	json_object_set_new(all, "drill",
+			    s->stored ? drill_stored_json(s->stored, s->map) : json_null());
 	json_object_set_new(all, "events",
 			    s->rec->events ? json_incref(s->rec->events) : json_array());
 	return all;

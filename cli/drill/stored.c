@@ -11,6 +11,70 @@
 #include "common/base/size.h"
 #include "common/map/loss.h"
 
+/* ---------------------------------------------------------------- what the current map adds */
+
+static bool has_tested_a_loss(const Pb__Drill *d)
+{
+	return ash_drill_phase(d, PB__DRILL_PHASE_KIND__PHASE_FAILOVER) &&
+	       !ash_drill_rebalances(d->spec);
+}
+
+/* Only a newer measurement displaces that of @d, so a pool with neither has got none from it. */
+static bool is_measured_since(const Pb__Pool *pool, const Pb__Drill *d)
+{
+	for (size_t i = 0; i < pool->n_calibrations; i++)
+		if (pool->calibrations[i]->drill >= d->id ||
+		    pool->calibrations[i]->unix_ms > d->started_unix_ms)
+			return true;
+	return false;
+}
+
+/* Return: their names, or null unless @d is a rehearsal that has ended. */
+static json_t *uncalibrated_pools(const Pb__Drill *d, const Pb__Map *map)
+{
+	json_t *names;
+
+	if (!map || !d->rehearsal || !has_tested_a_loss(d) || ash_drill_is_running(d))
+		return json_null();
+	names = json_array();
+	for (size_t i = 0; i < d->rehearsal->n_copies; i++) {
+		const Pb__Pool *pool =
+			cli_find(map->pools, map->n_pools, d->rehearsal->copies[i]->pool);
+
+		if (pool && !pool->table && !is_measured_since(pool, d))
+			json_array_append_new(names, cli_json_text(pool->name));
+	}
+	return names;
+}
+
+static struct ash_loss loss_of(const Pb__DrillSpec *spec)
+{
+	switch (spec->kind) {
+	case PB__DRILL_KIND__DRILL_SDS:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SDS, spec->target};
+	case PB__DRILL_KIND__DRILL_FAULT_SET:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_FAULT_SET, spec->target};
+	case PB__DRILL_KIND__DRILL_SITE:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SITE, ash_site_id(spec->name)};
+	default:
+		return (struct ash_loss){0};
+	}
+}
+
+/* A built-in fault leaves the MDMs on the target's servers running. Return: a constant. */
+static json_t *real_loss_ends_quorum(const Pb__Drill *d, const Pb__Map *map)
+{
+	struct ash_losses *losses;
+	bool keeps;
+
+	if (!map || !d->spec->builtin || !has_tested_a_loss(d))
+		return json_null();
+	losses = ash_losses_new(map);
+	keeps = ash_loss_keeps_quorum(losses, loss_of(d->spec), NULL);
+	ash_losses_free(losses);
+	return json_boolean(!keeps);
+}
+
 /* ---------------------------------------------------------------- programs */
 
 static json_t *seconds(uint64_t ms)
@@ -237,7 +301,7 @@ static json_t *summary_json(const Pb__Drill *d)
 	return all;
 }
 
-json_t *drill_stored_json(const Pb__Drill *d)
+json_t *drill_stored_json(const Pb__Drill *d, const Pb__Map *map)
 {
 	json_t *all = summary_json(d);
 
@@ -248,6 +312,8 @@ json_t *drill_stored_json(const Pb__Drill *d)
 			       "without_redundancy", d->last_copy, "phases", phases_json(d),
 			       "volumes", volumes_json(d), "policies", policies_json(d), "load",
 			       load_json(d->load), "samples", samples_json(d)));
+	json_object_set_new(all, "real_loss_ends_quorum", real_loss_ends_quorum(d, map));
+	json_object_set_new(all, "uncalibrated_pools", uncalibrated_pools(d, map));
 	return all;
 }
 
@@ -332,54 +398,24 @@ static void text_rebuild(FILE *out, const Pb__Drill *d)
 		fprintf(out, "Based on          %s\n", p->basis);
 }
 
-/* Only a newer measurement displaces that of @d, so a pool with neither has got none from it. */
-static bool is_measured_since(const Pb__Pool *pool, const Pb__Drill *d)
-{
-	for (size_t i = 0; i < pool->n_calibrations; i++)
-		if (pool->calibrations[i]->drill >= d->id ||
-		    pool->calibrations[i]->unix_ms > d->started_unix_ms)
-			return true;
-	return false;
-}
-
 static void text_calibration(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 {
-	for (size_t i = 0; i < d->rehearsal->n_copies; i++) {
-		const Pb__Pool *pool =
-			cli_find(map->pools, map->n_pools, d->rehearsal->copies[i]->pool);
+	json_t *pools = uncalibrated_pools(d, map);
 
-		if (pool && !pool->table && !is_measured_since(pool, d))
-			fprintf(out,
-				"Not calibrated    pool \"%s\": the copy was too short or was disturbed, so predictions do not use it; see docs/failures/rehearsals.md\n",
-				pool->name);
-	}
+	for (size_t i = 0; i < json_array_size(pools); i++)
+		fprintf(out,
+			"Not calibrated    pool \"%s\": the copy was too short or was disturbed, so predictions do not use it; see docs/failures/rehearsals.md\n",
+			json_string_value(json_array_get(pools, i)));
+	json_decref(pools);
 }
 
-static struct ash_loss loss_of(const Pb__DrillSpec *spec)
-{
-	switch (spec->kind) {
-	case PB__DRILL_KIND__DRILL_SDS:
-		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SDS, spec->target};
-	case PB__DRILL_KIND__DRILL_FAULT_SET:
-		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_FAULT_SET, spec->target};
-	case PB__DRILL_KIND__DRILL_SITE:
-		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SITE, ash_site_id(spec->name)};
-	default:
-		return (struct ash_loss){0};
-	}
-}
-
-/* A built-in fault leaves the MDMs on the target's servers running. */
 static void text_quorum(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 {
-	struct ash_losses *losses = ash_losses_new(map);
-
-	if (!ash_loss_keeps_quorum(losses, loss_of(d->spec), NULL))
+	if (json_is_true(real_loss_ends_quorum(d, map)))
 		fprintf(out,
 			"Warning           the real loss of %s \"%s\" would end the MDM quorum, and I/O could not fail over; this %s does not test that; see `ashlar rebuild what-if`\n",
 			ash_drill_noun(d->spec->kind), d->spec->name,
 			d->spec->rehearsal ? "rehearsal" : "drill");
-	ash_losses_free(losses);
 }
 
 static void text_rehearsal(FILE *out, const Pb__Drill *d, const Pb__Map *map)
@@ -396,8 +432,7 @@ static void text_rehearsal(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 		fprintf(out,
 			"Sealed data       the repair of %s of shards is predicted, not measured\n",
 			ash_size_format(all.shard_bytes, size, sizeof(size)));
-	if (map && !ash_drill_is_running(d))
-		text_calibration(out, d, map);
+	text_calibration(out, d, map);
 	fputs("Not tested        failure detection and failover; a drill with --builtin --outage 5 tests them\n",
 	      out);
 }
@@ -435,8 +470,7 @@ void drill_stored_figures(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 	text_rebuild(out, d);
 	if (d->rehearsal)
 		text_rehearsal(out, d, map);
-	if (map && d->spec->builtin)
-		text_quorum(out, d, map);
+	text_quorum(out, d, map);
 	for (size_t i = 0; i < d->n_policies; i++) {
 		const Pb__DrillPolicy *p = d->policies[i];
 
@@ -496,7 +530,7 @@ void drill_stored_text(FILE *out, const Pb__Drill *d, const Pb__Map *map)
 static struct ash_error save(const char *dir, const char *name, const Pb__Drill *d,
 			     const Pb__Map *map, bool json)
 {
-	json_t *all = json ? drill_stored_json(d) : NULL;
+	json_t *all = json ? drill_stored_json(d, map) : NULL;
 	char path[4096];
 	bool bad = true;
 	FILE *out;
@@ -535,7 +569,7 @@ Pb__Reply *drill_stored_map(const struct cli_args *a, const Pb__Drill *d)
 int drill_stored_show(const struct cli_args *a, const Pb__Drill *d)
 {
 	const char *dir = cli_text(a, "report");
-	Pb__Reply *now = *dir || !a->json ? drill_stored_map(a, d) : NULL;
+	Pb__Reply *now = drill_stored_map(a, d);
 	const Pb__Map *map = now ? now->query->map : NULL;
 	struct ash_error err = *dir ? drill_report_folder(dir) : ash_error_ok();
 	int code;
@@ -546,8 +580,8 @@ int drill_stored_show(const struct cli_args *a, const Pb__Drill *d)
 		err = save(dir, "report.json", d, map, true);
 	if (!a->json)
 		drill_stored_text(a->out, d, map);
+	code = a->json ? cli_show_json(a, drill_stored_json(d, map)) : cli_written(a);
 	ash_pb_free(now);
-	code = a->json ? cli_show_json(a, drill_stored_json(d)) : cli_written(a);
 	if (ash_failed(&err))
 		cli_line(stderr, "ashlar: ", err.message);
 	return code ?: ash_failed(&err);

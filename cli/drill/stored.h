@@ -82,8 +82,9 @@ int drill_run_unloaded(const struct cli_args *a);
 
 /* ---------------------------------------------------------------- stored.c */
 
-json_t *drill_stored_json(const Pb__Drill *d);
-/* The query "map", if the text of @d needs it; otherwise NULL, after a warning if it failed. */
+/* @map: the current one, or NULL. */
+json_t *drill_stored_json(const Pb__Drill *d, const Pb__Map *map);
+/* The query "map", if the report of @d needs it; otherwise NULL, after a warning if it failed. */
 Pb__Reply *drill_stored_map(const struct cli_args *a, const Pb__Drill *d);
 /* The applications, the worst-hit volumes and the rebuild. @map: the current one, or NULL. */
 void drill_stored_figures(FILE *out, const Pb__Drill *d, const Pb__Map *map);

@@ -454,8 +454,9 @@ static int status(const struct cli_args *a)
 	if (reply->query->mdm_backup)
 		json_object_set_new(value, "mdm_backup", mdm_backup(reply->query->mdm_backup));
 	if (ash_drill_running(reply->query->drills))
-		json_object_set_new(value, "drill",
-				    drill_stored_json(ash_drill_running(reply->query->drills)));
+		json_object_set_new(
+			value, "drill",
+			drill_stored_json(ash_drill_running(reply->query->drills), NULL));
 	json_object_set_new(value, "merges", cli_view_rows(&ash_merge_view, reply->query));
 	if (reply->query->map && reply->query->map->system)
 		json_object_set_new(value, "security",

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Predicted failures, and then the failures themselves. Only `tests/bench/predictions` compares times."""
+import json
 import pathlib
 from typing import Any
 
@@ -89,6 +90,7 @@ def test_a_rehearsal_calibrates_the_prediction(make_cluster: MakeCluster) -> Non
     assert said["rebuild"]["calibration_drill"] == 1 and said["rebuild"]["basis"].endswith("-rebuild")
     assert ready(Native(c), f"/failure-scenarios/{said['target_id']}/prediction")["rebuild"]["calibration_drill"] == 1
     assert "Not calibrated" not in c.run("drill", "show").stdout
+    assert c.ashlar("drill", "show")["uncalibrated_pools"] == []
     assert "Based on rehearsal 1 of" in c.run("rebuild", "predict").stdout
     assert what_if(c, "--sds", "sds1", "--device-iops", 200)["rebuild"]["basis"] == "given-speeds"
 
@@ -108,6 +110,10 @@ def test_a_drill_tells_that_the_real_loss_would_end_the_quorum(make_cluster: Mak
         for text in (done.stdout, (tmp_path / name / "report.txt").read_text(), c.run("drill", "show").stdout):
             assert ("would end the MDM quorum" in text) == (outcome == "no-quorum"), text
             assert ('Not calibrated    pool "pool1"' in text) == ("--rehearse" in how), "the copy is too short"
+        saved = json.loads((tmp_path / name / "report.json").read_text())
+        for report in (saved.get("drill", saved), c.ashlar("drill", "show")):
+            assert report["real_loss_ends_quorum"] is (outcome == "no-quorum")
+            assert report["uncalibrated_pools"] == (["pool1"] if "--rehearse" in how else None)
 
 
 def test_status_warns_of_what_cannot_be_borne(make_cluster: MakeCluster) -> None:

@@ -86,8 +86,10 @@ const struct ash_reason_code ash_reason_codes[] = {
 		 "Keep fewer snapshots, add servers or memory, or raise [`--seal-memory`](../tuning/sealing.md)."},
 	{.code = "POOL_FULL",
 	 .title = "A pool is full",
-	 .next_step = "Writes that allocate fail. Add devices, or delete volumes and snapshots.",
-	 .meaning = "Writes that need new space fail with `ENOSPC`.",
+	 .next_step =
+		 "Unless they wait for a drill, writes that allocate fail: add devices, or delete volumes and snapshots.",
+	 .meaning =
+		 "Writes that need new space fail with `ENOSPC`, or [wait for a drill](../failures/drills.md#if-the-pool-fills-up).",
 	 .action = "[Add or free capacity](../daily-work/capacity.md)."},
 	{.code = "PG_UNPLACED",
 	 .title = "A pool is not ready",

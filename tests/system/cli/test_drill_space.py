@@ -29,6 +29,10 @@ def usable_mib(c: DevCluster) -> int:
     return int(sealing.shown(c)["usable_bytes"]) // MIB
 
 
+def full_reasons(c: DevCluster) -> list[str]:
+    return [reason["message"] for reason in c.status()["reason_details"] if reason["code"] == "POOL_FULL"]
+
+
 def outgrow(c: DevCluster, whole_mib: int) -> None:
     """Fills 85% of the whole pool, which the two SDSs that remain cannot hold."""
     reach(c, "rebuilt")
@@ -47,6 +51,7 @@ def test_writes_wait_for_the_target_of_a_built_in_drill(make_cluster: MakeCluste
     outgrow(c, whole_mib)
     with pytest.raises(Exception, match="No space left"):
         sealing.write(c, "thin", CHUNK * whole_mib, 512 * MIB)
+    assert "add devices" in wait_until("the pool to be full", 30, lambda: full_reasons(c))[0]
 
 
 @pytest.mark.full
@@ -78,5 +83,7 @@ def test_writes_wait_for_the_rebalance_across_a_leader_change(make_cluster: Make
         c.roll_call()
         moves.wait_reached()
         assert not writer.done(), writer.exception()
+        full = wait_until("the pool to be full", 30, lambda: full_reasons(c))
+        assert "writes wait for the space that a drill has taken" in full[0], full
         moves.open()
         writer.result()

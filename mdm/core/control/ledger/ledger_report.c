@@ -182,6 +182,16 @@ static const char *where_to_add(const Pb__Pool *pool, const struct ledger_limits
 	       "capacity than they can mirror";
 }
 
+static const char *full_advice(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const Pb__PoolShare *share = svc_pool(svc, pool->id)->ledger.share;
+
+	if (!share || !share->lent)
+		return room_advice(svc->st, pool->id);
+	return "writes wait for the space that a drill has taken, which returns with its target "
+	       "and the rebalance";
+}
+
 static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
 		      Pb__QueryReply *q, Pb__PoolStatus *s)
 {
@@ -194,7 +204,7 @@ static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, const struc
 		mdm_reason_add_pool(q, MDM_DEGRADED, "POOL_FULL", s,
 				    "%u of %u PGs are full: a device has only spare and reserved "
 				    "capacity left; %s",
-				    closed, s->pgs, room_advice(svc->st, pool->id));
+				    closed, s->pgs, full_advice(svc, pool));
 	if (taken_pct >= limits.critical_pct)
 		mdm_reason_add_pool(q, MDM_WARNING, "POOL_NEAR_FULL", s,
 				    "%llu %% of the usable capacity is in use%s", taken_pct, where);

@@ -266,6 +266,17 @@ static void a_write_that_waits_ends_the_fault(void **state)
 	assert_says(newest()->abort_reason, "nearly full");
 }
 
+/* The primary of a migrating volume may be in a pool that the drill does not hit. */
+static void a_write_that_waits_in_another_pool_ends_the_fault(void **state)
+{
+	uint64_t source = add_pool(&w.d.c, "pool2", w.d.c.domain, GROUPS);
+
+	begin_outage(fault_set_spec());
+	drill_current(w.d.svc)->awaiting_pool = source;
+	pass(800);
+	assert_says(newest()->abort_reason, "\"pool1\" is nearly full");
+}
+
 static void no_write_waits_for_a_target_that_has_died(void **state)
 {
 	begin_outage(fault_set_spec());
@@ -330,6 +341,18 @@ static void no_write_waits_for_a_rebalance_that_is_stuck(void **state)
 	pass(40000);
 	assert_true(is_lent());
 	pass(25000);
+	assert_false(is_lent());
+}
+
+static void no_write_waits_for_the_rebuild_of_a_real_failure(void **state)
+{
+	abort_after_the_rebuild();
+	kill_server(2);
+	for (unsigned s = 0; s < 70; s += 10) {
+		assert_true(is_lent());
+		desk_servers[1].stats.rebalance_bytes += 1 << 20;
+		pass(10000);
+	}
 	assert_false(is_lent());
 }
 
@@ -635,7 +658,9 @@ int main(void)
 		TEST(the_fault_ends_before_the_pool_is_full),
 		TEST(writes_wait_until_the_target_is_back),
 		TEST(a_write_that_waits_ends_the_fault),
+		TEST(a_write_that_waits_in_another_pool_ends_the_fault),
 		TEST(no_write_waits_for_a_target_that_has_died),
+		TEST(no_write_waits_for_the_rebuild_of_a_real_failure),
 		TEST(writes_wait_until_the_replicas_have_moved_back),
 		TEST(a_new_leader_lends_nothing_for_a_later_rebalance),
 		TEST(no_write_waits_for_a_rebalance_that_is_stuck),

@@ -278,7 +278,7 @@ static void a_write_that_is_retried_does_not_count_as_refused(void **state)
 	assert_int_equal(p->x->dev.refused + p->y->dev.refused, 1);
 }
 
-static void hear_of_goal(struct pair *p, bool full)
+static void hear_of_goal(struct pair *p, bool full, bool lent)
 {
 	Pb__InboundCharge in = PB__INBOUND_CHARGE__INIT, *inbound = &in;
 	Pb__PoolShare share = PB__POOL_SHARE__INIT, *shares = &share;
@@ -287,6 +287,7 @@ static void hear_of_goal(struct pair *p, bool full)
 	in.vtree = VTREE;
 	share.pool = POOL + 1;
 	share.full = full;
+	share.lent = lent;
 	share.inbound = &inbound;
 	reply.registered = true;
 	reply.shares = &shares;
@@ -299,12 +300,23 @@ static void a_migrating_volume_does_not_grow_while_its_goal_is_full(void **state
 	struct pair *p = *state;
 
 	pair_set_layers(p, false);
-	hear_of_goal(p, true);
+	hear_of_goal(p, true, false);
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_NOSPACE);
 	p->can_free = true;
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_RETRY);
-	hear_of_goal(p, false);
+	hear_of_goal(p, false, false);
 	pair_write(p, 0, 1, 'a');
+}
+
+static void a_migrating_volume_waits_for_the_space_that_its_goal_has_lent(void **state)
+{
+	struct pair *p = *state;
+
+	pair_set_layers(p, false);
+	hear_of_goal(p, true, true);
+	p->x->s.mdm_answered_ns = p->x->w.now_ns;
+	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_RETRY);
+	assert_int_equal(p->x->dev.awaited_room, 1);
 }
 
 static void a_write_over_marks_and_sealed_blocks_can_be_refused(void **state)
@@ -712,6 +724,7 @@ int main(int argc, char **argv)
 		TEST(a_write_outlasts_5_s_while_other_pgs_find_room),
 		TEST(a_write_that_is_retried_does_not_count_as_refused),
 		TEST(a_migrating_volume_does_not_grow_while_its_goal_is_full),
+		TEST(a_migrating_volume_waits_for_the_space_that_its_goal_has_lent),
 		TEST(a_write_over_marks_and_sealed_blocks_can_be_refused),
 		TEST(a_commit_keeps_the_writes_since_its_read),
 		TEST(a_reseal_keeps_overwritten_blocks_but_not_discarded_ones),

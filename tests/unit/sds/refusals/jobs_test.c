@@ -336,12 +336,15 @@ static const struct sds_equalizer *urgent_job(const struct pair *p)
 	return NULL;
 }
 
-/* A late replica lacks a chunk, and its PG depends on one disk. */
-static void start_catch_up(struct pair *p)
+static void miss_a_chunk(struct pair *p)
 {
 	outage(p, false);
 	set_return(p, ASH_RETURN_AWAITED);
 	pair_write(p, 0, ASH_CHUNK_BLOCKS, 'n');
+}
+
+static void start_catch_up(struct pair *p)
+{
 	p->deliveries = 4;
 	set_return(p, ASH_RETURN_CATCHING_UP);
 	pair_pass(p, 1);
@@ -359,11 +362,26 @@ static void add_returned_third(struct pair *p, enum ash_return_state state)
 	next_row(p);
 }
 
+static void the_urgent_slots_are_kept_for_the_replica_that_lacks_less(void **state)
+{
+	struct pair *p = *state;
+	struct sds_chunk_use use;
+
+	miss_a_chunk(p);
+	add_returned_third(p, ASH_RETURN_CATCHING_UP);
+	use = p->x->pg.returns.entry[0].used;
+	returned_note_equal(&p->x->pg, returned_find(&p->x->pg, THIRD), &use);
+	start_catch_up(p);
+	assert_true(pg_is_urgent(&p->x->pg) && p->x->s.repair->equalizers.running);
+	assert_null(urgent_job(p));
+}
+
 /* The policy applies from then on, so the job would keep other PGs from their second replica. */
 static void a_catch_up_that_is_overtaken_gives_up_its_urgent_slot(void **state)
 {
 	struct pair *p = *state;
 
+	miss_a_chunk(p);
 	start_catch_up(p);
 	assert_non_null(urgent_job(p));
 	add_returned_third(p, ASH_RETURN_PROMOTABLE);
@@ -495,6 +513,7 @@ int main(void)
 		PAIR_TEST(an_equalizer_ends_when_its_pool_is_regrouped),
 		PAIR_TEST(an_equalizer_ends_if_its_layer_is_retired_during_the_listing),
 		PAIR_TEST(a_late_replica_is_dropped_once_the_table_of_ranges_has_overflowed),
+		PAIR_TEST(the_urgent_slots_are_kept_for_the_replica_that_lacks_less),
 		PAIR_TEST(a_catch_up_that_is_overtaken_gives_up_its_urgent_slot),
 		PAIR_TEST(an_equalizer_gives_way_while_a_witness_is_awaited),
 		PAIR_TEST(a_new_primary_whose_device_is_gone_leaves),

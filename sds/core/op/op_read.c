@@ -72,6 +72,24 @@ void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *
 
 /* ------------------------------------------------------------ answering */
 
+/* After a repair that the disk has refused, the stored checksum is not that of the reply. */
+static void note_for_witnesses(const struct sds_op *op)
+{
+	if (op->secondary || !pg_has_witnesses(op->pg) || (op->exclusive && op->pg->worn))
+		return;
+	for (uint16_t at = 0, blocks; at < op->blocks; at += blocks) {
+		uint16_t first = (uint16_t)(op->first + at);
+		uint64_t layer;
+
+		blocks = (uint16_t)(op->blocks - at);
+		layer = op->layered ? chain_source(op, first, &blocks) : op_layer(op);
+		if (!layer)
+			return;
+		witness_note(op->pg, WITNESS_BLOCK_READ,
+			     (struct sds_block_run){layer, op->chunk, first, blocks});
+	}
+}
+
 static void send_data(struct sds_op *op)
 {
 	uint32_t skip = op->h.offset % ASH_BLOCK_BYTES, end = skip + op->h.length;
@@ -79,6 +97,7 @@ static void send_data(struct sds_op *op)
 	uint32_t tail = end % ASH_BLOCK_BYTES;
 	uint8_t *data = op->buf->base + skip;
 
+	note_for_witnesses(op);
 	/* Pieces of blocks get checksums of their own. */
 	if (skip || end < ASH_BLOCK_BYTES)
 		op->crcs[0] = ash_crc32c(data, head);

@@ -42,6 +42,7 @@ enum sds_block_history {
 	WITNESS_BLOCK_SERVED,
 	WITNESS_BLOCK_FILLED,	/* a resync has sent it to a witness that lacked it */
 	WITNESS_BLOCK_REPLACED, /* a resync has replaced or freed a witness's version */
+	WITNESS_BLOCK_READ,	/* a client has read the version whose checksum the primary has */
 };
 
 /* Blocks of one chunk. */

@@ -369,6 +369,49 @@ static void a_served_block_stays_when_the_witness_returns(void **state)
 	expect_reported(p, 1, 1);
 }
 
+/* A write of block 1 has reached only the primary. Then all three blocks are damaged there. */
+static void damage_after_a_write_in_flight(struct pair *p, bool is_read, bool unreadable)
+{
+	fill(p->x, 'b');
+	side_store(p->x,
+		   (struct sds_store_op){
+			   .kind = SDS_STORE_WRITE, .node = NODE, .first_block = 1, .blocks = 1});
+	outage(p, false);
+	if (is_read)
+		pair_expect(p, "aba.");
+	for (unsigned block = 0; block < 3; block++)
+		if (unreadable)
+			simdisk_medium_error(p->x->disk,
+					     tamper_offset(p->x->dev.store, block_id(block)));
+		else
+			put_block(p->x, block, 'x');
+}
+
+static void expect_only_the_middle_block_lost(struct pair *p)
+{
+	assert_int_equal(read_status(p, 0), ASH_ST_OK);
+	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
+	assert_int_equal(read_status(p, 2), ASH_ST_OK);
+}
+
+static void a_block_that_was_read_does_not_revert_when_it_becomes_unreadable(void **state)
+{
+	damage_after_a_write_in_flight(*state, true, true);
+	expect_only_the_middle_block_lost(*state);
+}
+
+static void a_block_that_was_read_does_not_revert_when_it_is_corrupted(void **state)
+{
+	damage_after_a_write_in_flight(*state, true, false);
+	expect_only_the_middle_block_lost(*state);
+}
+
+static void a_write_in_flight_that_nobody_has_read_may_revert(void **state)
+{
+	damage_after_a_write_in_flight(*state, false, true);
+	pair_expect(*state, "aaa.");
+}
+
 /* The primary's disk has lost a write whose checksum only the primary has journalled. */
 static void the_primarys_last_checksum_vouches_for_an_unverified_witness(void **state)
 {
@@ -712,6 +755,9 @@ int main(int argc, char **argv)
 		TEST(a_lost_write_after_the_outage_is_an_error),
 		TEST(a_read_waits_for_a_witness_that_starts_late),
 		TEST(a_served_block_stays_when_the_witness_returns),
+		TEST(a_block_that_was_read_does_not_revert_when_it_becomes_unreadable),
+		TEST(a_block_that_was_read_does_not_revert_when_it_is_corrupted),
+		TEST(a_write_in_flight_that_nobody_has_read_may_revert),
 		TEST(the_primarys_last_checksum_vouches_for_an_unverified_witness),
 		TEST(old_data_is_not_copied_while_the_witness_returns),
 		TEST(a_cold_witness_does_not_revert_an_unflushed_write),

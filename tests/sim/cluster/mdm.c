@@ -70,15 +70,17 @@ static uint64_t true_unix_ms(const struct sim_mdm *mdm)
 }
 
 /* Each step of a wall clock may pull cluster time along by the tolerance, and no further. */
-static void check_cluster_time(struct sim_mdm *mdm, const struct mdm_state *st)
+static void check_cluster_time(struct sim_mdm *mdm, const struct mdm_state *st,
+			       const Pb__Command *cmd)
 {
 	int64_t error_ms = (int64_t)(st->unix_ms - true_unix_ms(mdm));
 
-	if (st->unix_ms && mdm_gate_since_creation(st, ASH_GATE_CLUSTER_TIME) &&
-	    error_ms > (int64_t)(mdm->w->n.wall_steps + 1) * MDM_CLOCK_TOLERANCE_MS)
+	/* sim_mdm_propose() does not stamp its commands. */
+	if (!cmd->unix_ms || !mdm_gate_since_creation(st, ASH_GATE_CLUSTER_TIME))
+		return;
+	if (error_ms > (int64_t)(mdm->w->n.wall_steps + 1) * MDM_CLOCK_TOLERANCE_MS)
 		sim_fail(mdm->w, "mdm", "cluster time is %lld ms ahead", (long long)error_ms);
-	if (st->unix_ms && mdm_gate_since_creation(st, ASH_GATE_CLUSTER_TIME) &&
-	    st->unix_ms + MDM_CLOCK_TOLERANCE_MS < mdm_clock(st)->unix_ms)
+	if (st->unix_ms + MDM_CLOCK_TOLERANCE_MS < mdm_clock(st)->unix_ms)
 		sim_fail(mdm->w, "mdm", "cluster time went back");
 }
 
@@ -95,7 +97,7 @@ static void apply_one(struct sim_mdm *mdm, struct member *m, uint64_t index)
 	}
 	memset(&res, 0, sizeof(res));
 	mdm_apply(m->st, cmd, index, &res);
-	check_cluster_time(mdm, m->st);
+	check_cluster_time(mdm, m->st, cmd);
 	m->applied = index;
 	mdm_service_applied(m->svc, cmd, &res);
 	if (e->done && e->proposer == m->serial) {

@@ -60,7 +60,8 @@ static const struct ash_map_volume *volume_of(const struct change *x)
 
 static bool later(enum step step, int code)
 {
-	if (step == ADD && code == ASH_E_CAPACITY)
+	/* ASH_E_STATE: the pool's free space is unknown, as while it has unavailable PGs. */
+	if (step == ADD && (code == ASH_E_CAPACITY || code == ASH_E_STATE))
 		return true;
 	if (step == EXCLUSIVE && code == ASH_E_STATE)
 		return true;

@@ -753,7 +753,7 @@ static void work(struct run *r)
 	faults_heal(r->faults);
 	caches_calm(r->caches);
 	load_pause(r->load, true);
-	upgrade_finish(&r->upgrade);
+	upgrade_finish(&r->upgrade, r->load, r->change);
 	classes_calm(&r->classes);
 	agents_calm(r->agents);
 	encryption_finish(&r->encryption);

@@ -126,7 +126,18 @@ void upgrade_start(struct sim_upgrade *u, struct sim_cluster *c, struct faults *
 	sim_in(c->w, &u->ask, 1 + sim_below(c->w, within_ns + within_ns / 4));
 }
 
-void upgrade_finish(struct sim_upgrade *u)
+/* A client that was offline at the upgrade holds up splits and migrations until it reopens. */
+static void on_reopen(struct sim_event *event)
+{
+	struct sim_upgrade *u = sim_container(event, struct sim_upgrade, reopen);
+
+	if (change_idle(u->change))
+		load_reopen_fixed_layouts(u->load);
+	else
+		sim_in(u->c->w, event, LOOK_NS);
+}
+
+void upgrade_finish(struct sim_upgrade *u, struct load *load, struct change *change)
 {
 	struct sim_cluster *c = u->c;
 
@@ -137,4 +148,8 @@ void upgrade_finish(struct sim_upgrade *u)
 	if (!sim_run_until(c, is_upgraded, 60 * SIM_S) && !c->w->failed)
 		sim_fail(c->w, "liveness", "the cluster is not upgraded 60 s after the last fault");
 	sim_cancel(c->w, &u->ask);
+	u->load = load;
+	u->change = change;
+	u->reopen.fn = on_reopen;
+	on_reopen(&u->reopen);
 }

@@ -31,6 +31,8 @@ void load_revoke(struct load *load, unsigned sdc, unsigned volume);
 bool load_revoked(struct load *load, unsigned sdc, unsigned volume);
 /* It is mapped, perhaps again: opens it. */
 void load_grant(struct load *load, unsigned sdc, unsigned volume);
+/* Reopens the volumes whose last open counts as that of a client without the feature layout. */
+void load_reopen_fixed_layouts(struct load *load);
 /* Whether the client's writes must succeed, may fail with EROFS, or must fail. */
 enum load_access { LOAD_WRITABLE, LOAD_CHANGING, LOAD_READ_ONLY };
 void load_set_access(struct load *load, unsigned sdc, unsigned volume, enum load_access access);

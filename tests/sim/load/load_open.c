@@ -204,6 +204,20 @@ void load_grant(struct load *load, unsigned sdc, unsigned volume)
 		reopen_in(h, sim_below(load->c->w, 3 * SIM_MS));
 }
 
+void load_reopen_fixed_layouts(struct load *load)
+{
+	const struct sim_cluster *c = load->c;
+
+	for (unsigned i = 0; i < c->shape.sdcs; i++)
+		for (unsigned v = 0; v < c->shape.volumes; v++) {
+			const struct ash_map_mapping *m =
+				ash_map_mapping(c->map, c->volume_node[v], c->sdc[i].id);
+
+			if (m && m->fixed_layout && load->handle[i][v].vol)
+				load_reopen(&load->handle[i][v]);
+		}
+}
+
 void load_set_published(struct load *load, unsigned volume, bool published)
 {
 	load->published[volume] = published;

@@ -56,7 +56,8 @@ static struct ash_error opened_by_old_client(const struct mdm_state *st, const P
 {
 	return ash_error_make(ASH_E_IN_USE,
 			      "SDC \"%s\" last opened volume \"%s\" with a client older than "
-			      "0.3.0; reopen it with a current client, or unmap it",
+			      "0.3.0, or was offline at `ashlar system upgrade`; reopen the volume "
+			      "with a current client, or unmap it",
 			      mdm_name(st, PB__KIND__KIND_SDC, m->sdc),
 			      mdm_name(st, PB__KIND__KIND_VOLUME, m->volume));
 }

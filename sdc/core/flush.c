@@ -15,6 +15,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/switches.h"
+#include "common/shared/chunk_pg.h"
 #include "sdc/core/sdc_int.h"
 
 bool sdc_flush_needed(const struct sdc *sdc, const struct ash_map_pool *pool)
@@ -52,6 +53,18 @@ static void regroup(struct flush *f, uint32_t pgs)
 	f->pgs = pgs;
 }
 
+/* A split marks every part of a PG, also those in which a small volume has no chunk. */
+static bool may_have_unflushed(const struct sdc_vol *vol, const struct ash_map_pool *pool,
+			       uint32_t pg)
+{
+	uint64_t chunks = (vol->size + ASH_CHUNK_BYTES - 1) / ASH_CHUNK_BYTES;
+
+	if (!ash_bit_get(vol->flush.dirty, pg) && !ash_bit_get(vol->flush.flushing, pg))
+		return false;
+	return ash_pg_chunk(vol->first_pg, 0, chunks, pg, ash_map_pg_shift(pool, vol->pg_shift),
+			    pool->pg_count) < chunks;
+}
+
 /* The old rows are gone, so any loss that is newer than the previous map counts. */
 static void change_pool(struct sdc_vol *vol)
 {
@@ -59,9 +72,8 @@ static void change_pool(struct sdc_vol *vol)
 
 	for (uint32_t pg = 0; pg < f->pgs; pg++) {
 		ash_bit_set(f->taken, pg);
-		if (ash_bit_get(f->dirty, pg) || ash_bit_get(f->flushing, pg))
-			f->loss.found |=
-				vol->pool->rows[pg].cold_at > f->seen || f->cold_at > f->seen;
+		if (vol->pool->rows[pg].cold_at > f->seen || f->cold_at > f->seen)
+			f->loss.found |= may_have_unflushed(vol, vol->pool, pg);
 	}
 	f->pool = vol->pool->id;
 }
@@ -149,7 +161,7 @@ void sdc_flush_row(struct sdc *sdc, const struct ash_map_pool *pool, uint32_t pg
 			regroup(f, pool->pg_count);
 		if (taken)
 			ash_bit_set(f->taken, pg);
-		if (cold && (ash_bit_get(f->dirty, pg) || ash_bit_get(f->flushing, pg)))
+		if (cold && may_have_unflushed(vol, pool, pg))
 			f->loss.found = true;
 	}
 }

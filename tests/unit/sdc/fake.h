@@ -76,6 +76,8 @@ struct fake {
 	bool removed;	   /* the SDC that it was at first */
 	bool renamed;	   /* the volume, since the last map */
 	struct fake_row row[FAKE_PGS];
+	bool unsplit;		    /* the map has only the first half of the PGs */
+	uint32_t layout;	    /* of the pool; a split must raise it */
 	uint64_t left_cold_at;	    /* of the tables that the volume has left */
 	uint64_t cold_at[FAKE_PGS]; /* of the row; 0 = never */
 	uint64_t domain[FAKE_SDSS];

@@ -53,7 +53,9 @@ static void build_map(struct fake *f, struct one_map *m)
 		if (f->second_network)
 			add_second_address(f, &m->sds[i], i);
 	}
-	for (uint32_t pg = 0; pg < FAKE_PGS; pg++) {
+	m->pool.pg_count = f->unsplit ? FAKE_PGS / 2 : FAKE_PGS;
+	m->pool.layout = f->layout;
+	for (uint32_t pg = 0; pg < m->pool.pg_count; pg++) {
 		int sds[2] = {fake_copy(f, pg, 0), fake_copy(f, pg, 1)};
 
 		one_map_add_row(m, f->row[pg].gen, sds, 2, f->row[pg].primary >= 0);

@@ -245,13 +245,16 @@ static void test_a_failed_flush_is_told_and_not_forgotten(void **state)
 }
 
 /* All copies of the group lost power; the primary is another, so that the client hears of it. */
-static void go_cold(uint64_t offset, bool push)
+static void pg_goes_cold(uint32_t pg, bool push)
 {
-	uint32_t pg = ash_chunk_pg(0, offset / ASH_CHUNK_BYTES, 4, FAKE_PGS);
-
 	fake_move(&f, pg, (f.row[pg].primary + 1) % FAKE_SDSS, push);
 	f.cold_at[pg] = f.row[pg].gen;
 	fake_run(&f, FAKE_MS, NULL);
+}
+
+static void go_cold(uint64_t offset, bool push)
+{
+	pg_goes_cold(ash_chunk_pg(0, offset / ASH_CHUNK_BYTES, 4, FAKE_PGS), push);
 }
 
 static void test_a_flush_tells_of_lost_caches_once(void **state)
@@ -264,6 +267,41 @@ static void test_a_flush_tells_of_lost_caches_once(void **state)
 	assert_int_equal(flush_all(), 0);
 	assert_int_equal(wr(0, a, 4096), 0);
 	assert_int_equal(flush_all(), 0);
+}
+
+static void split_under_an_unflushed_write(void **state, uint32_t *ret_pg)
+{
+	uint64_t chunk = 0;
+
+	rig_teardown(state);
+	fake_init(&f, 1);
+	f.unsplit = true;
+	fake_sdc(&f, NULL);
+	vol = fake_open(&f);
+	make_write_back(false);
+	/* The fake SDSs know only the final PGs, so the chunk must keep its number. */
+	while ((*ret_pg = ash_chunk_pg(0, chunk, 4, FAKE_PGS)) >= FAKE_PGS / 2)
+		chunk++;
+	assert_int_equal(wr(chunk * ASH_CHUNK_BYTES, a, 4096), 0);
+	f.unsplit = false;
+	f.layout++;
+	fake_commit(&f, false);
+	for (uint32_t pg = 0; pg < FAKE_PGS; pg++)
+		f.row[pg].gen = f.version;
+	fake_commit(&f, true);
+	fake_run(&f, FAKE_MS, NULL);
+}
+
+static void test_after_a_split_only_a_loss_of_the_volumes_pgs_fails_a_flush(void **state)
+{
+	uint32_t pg;
+
+	split_under_an_unflushed_write(state, &pg);
+	pg_goes_cold(pg + FAKE_PGS / 2, true);
+	assert_int_equal(flush_all(), 0);
+	split_under_an_unflushed_write(state, &pg);
+	pg_goes_cold(pg, true);
+	assert_int_equal(flush_all(), -EIO);
 }
 
 /* The client has missed a migration and its cancellation. */
@@ -570,6 +608,7 @@ int main(void)
 		RIG_TEST(test_flush_waits_for_a_dead_primary_until_it_is_replaced),
 		RIG_TEST(test_a_failed_flush_is_told_and_not_forgotten),
 		RIG_TEST(test_a_flush_tells_of_lost_caches_once),
+		RIG_TEST(test_after_a_split_only_a_loss_of_the_volumes_pgs_fails_a_flush),
 		RIG_TEST(test_a_flush_tells_of_a_loss_in_a_table_that_the_volume_has_left),
 		RIG_TEST(test_a_loss_spares_what_was_flushed_on_write_through_devices),
 		RIG_TEST(test_sharing_is_confirmed_once_an_mdm_is_reachable),

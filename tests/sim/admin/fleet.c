@@ -222,6 +222,28 @@ static bool lacks_places_for_shards(const struct sim_cluster *c, unsigned index)
 	return pool && mdm_seal_shortfall(st, pool, NULL, missing);
 }
 
+static bool is_being_removed(const struct sim_cluster *c, const struct sim_sds *s)
+{
+	const struct mdm_state *st = sim_mdm_state(c->mdm);
+	const Pb__Sds *sds = st ? mdm_sds(st, s->id) : NULL;
+
+	return sds && sds->leaving;
+}
+
+/* An SDS that is being removed takes no device, and may wait for the unit that another brings. */
+static void pass_over_leaving(struct fleet *f)
+{
+	if (!f->s || f->asked || !is_being_removed(f->c, f->s))
+		return;
+	for (struct sim_sds *s = f->c->sds; s < f->c->sds + f->c->shape.sdss; s++)
+		for (unsigned d = 0; d < f->c->shape.disks; d++)
+			if (!s->device[d] && !is_being_removed(f->c, s)) {
+				f->s = s;
+				f->disk = 0;
+				return;
+			}
+}
+
 static void on_look(struct sim_event *event)
 {
 	struct fleet *f = sim_container(event, struct fleet, look);
@@ -231,6 +253,7 @@ static void on_look(struct sim_event *event)
 	/* Else no volume can be made, and all clients may wait for one; nor is the pool at rest. */
 	for (unsigned i = 0; i < f->c->shape.pools; i++)
 		if (!has_enough_units(f->c, i) || lacks_places_for_shards(f->c, i)) {
+			pass_over_leaving(f);
 			fleet_grow(f);
 			break;
 		}

@@ -277,6 +277,12 @@ static bool has_security(struct sim_cluster *c)
 	return mdm_security_mode(sim_mdm_state(c->mdm)) != PB__SECURITY_MODE__SECURITY_OPEN;
 }
 
+/* A recovery leaves one member. The other hosts then follow the log, but are not in the map. */
+static bool has_several_mdms(const struct sim_cluster *c)
+{
+	return c->shape.mdms > 1 && !c->shape.recovered;
+}
+
 struct agents *agents_new(struct sim_cluster *c, struct checks *checks)
 {
 	struct agents *all = the_agents = ash_xcalloc(1, sizeof(*all));
@@ -287,7 +293,7 @@ struct agents *agents_new(struct sim_cluster *c, struct checks *checks)
 		sim_fail(c->w, "setup", "security is not enabled after 10 s");
 	for (unsigned i = 0; i < c->shape.sdss && !c->w->failed; i++)
 		add_agent(all, &c->sds[i].host, &c->sds[i], 0);
-	for (unsigned i = 0; c->shape.mdms > 1 && i < c->shape.mdms && !c->w->failed; i++)
+	for (unsigned i = 0; has_several_mdms(c) && i < c->shape.mdms && !c->w->failed; i++)
 		add_agent(all, sim_mdm_host(c->mdm, i), NULL, i);
 	c->commit_watch = watch_step;
 	c->commit_watch_arg = all;

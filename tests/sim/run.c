@@ -801,6 +801,8 @@ static void with_lost_chunk(struct run *r)
 	if (r->snapshots)
 		snapshots_delete_all(r->snapshots);
 	lost_chunk_overwrite(r->c, r->load, merged);
+	/* Its holders' errors count for an hour, and nothing defers their eviction any more. */
+	scrub_readmit_sick_disks(r->c, at_rest);
 	rest(r);
 }
 

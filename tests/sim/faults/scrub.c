@@ -500,39 +500,19 @@ static void keep_busy(struct sim_cluster *c, uint64_t device)
 	}
 }
 
-void scrub_fails_out(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c))
+/* Return: whether a device has been evicted. */
+static bool end_evictions(struct sim_cluster *c)
 {
-	unsigned which = (unsigned)sim_below(c->w, c->shape.disks);
-	struct sim_sds *s = &c->sds[sim_below(c->w, c->shape.sdss)];
-	struct sim_disk *disk = s->disk[which];
-	bool slow = sim_chance(c->w, 500);
-	static struct damage d;
-	uint64_t until;
-
-	if (c->w->failed || !scrub_to_sync(c))
-		return;
-	set_budget(c, slow ? 0 : 3 + most_errors(c), slow ? 5 : 0);
-	if (slow)
-		sim_disk_slow(disk, c->w->now + SICK_WITHIN, 200);
-	else
-		damage(c, disk, 64, &d);
-	keep_busy(c, s->device[which]);
-	sim_disk_slow(disk, 0, 1);
 	set_budget(c, 0, 0);
 	/* The verdict may have been on its way. */
 	sim_run_until(c, never, SIM_S);
-	if (!any_out(c))
-		return; /* too little was on it */
-	if (slow)
-		c->w->n.slow_out += is_out(c, s->device[which]);
-	else
-		c->w->n.erring_out += is_out(c, s->device[which]);
-	if (!sim_run_until(c, without_them, ROUND_WITHIN) && !c->w->failed)
-		sim_fail(c->w, "liveness", "not in sync without %u devices that were failed out",
-			 outs(c));
-	if (c->w->failed)
-		return;
-	until = c->w->now + ROUND_WITHIN;
+	return any_out(c);
+}
+
+static void bring_back(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c))
+{
+	uint64_t until = c->w->now + ROUND_WITHIN;
+
 	readmit_all(c);
 	/* The server's shell looks again and again. */
 	while (!c->w->failed && c->w->now < until) {
@@ -543,4 +523,40 @@ void scrub_fails_out(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *
 	}
 	if (!c->w->failed)
 		sim_fail(c->w, "liveness", "a device does not come back after it was readmitted");
+}
+
+void scrub_fails_out(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c))
+{
+	unsigned which = (unsigned)sim_below(c->w, c->shape.disks);
+	struct sim_sds *s = &c->sds[sim_below(c->w, c->shape.sdss)];
+	struct sim_disk *disk = s->disk[which];
+	bool slow = sim_chance(c->w, 500);
+	static struct damage d;
+
+	if (c->w->failed || !scrub_to_sync(c))
+		return;
+	set_budget(c, slow ? 0 : 3 + most_errors(c), slow ? 5 : 0);
+	if (slow)
+		sim_disk_slow(disk, c->w->now + SICK_WITHIN, 200);
+	else
+		damage(c, disk, 64, &d);
+	keep_busy(c, s->device[which]);
+	sim_disk_slow(disk, 0, 1);
+	if (!end_evictions(c))
+		return; /* too little was on it */
+	if (slow)
+		c->w->n.slow_out += is_out(c, s->device[which]);
+	else
+		c->w->n.erring_out += is_out(c, s->device[which]);
+	if (!sim_run_until(c, without_them, ROUND_WITHIN) && !c->w->failed)
+		sim_fail(c->w, "liveness", "not in sync without %u devices that were failed out",
+			 outs(c));
+	if (!c->w->failed)
+		bring_back(c, at_rest);
+}
+
+void scrub_readmit_sick_disks(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c))
+{
+	if (!c->w->failed && end_evictions(c))
+		bring_back(c, at_rest);
 }

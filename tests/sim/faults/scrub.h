@@ -38,5 +38,7 @@ void scrub_once(struct sim_cluster *c);
 bool scrub_all(struct sim_cluster *c);
 /* Lifts the pools' error budgets, so that no device is evicted. */
 void scrub_keep_sick_disks(struct sim_cluster *c);
+/* The same, and brings back the devices that have already been evicted. */
+void scrub_readmit_sick_disks(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c));
 
 #endif

@@ -295,8 +295,7 @@ struct agents *agents_new(struct sim_cluster *c, struct checks *checks)
 		add_agent(all, &c->sds[i].host, &c->sds[i], 0);
 	for (unsigned i = 0; has_several_mdms(c) && i < c->shape.mdms && !c->w->failed; i++)
 		add_agent(all, sim_mdm_host(c->mdm, i), NULL, i);
-	c->commit_watch = watch_step;
-	c->commit_watch_arg = all;
+	c->commit_watch[1] = (struct sim_commit_watch){watch_step, all};
 	return all;
 }
 
@@ -512,7 +511,7 @@ void agents_free(struct agents *all)
 {
 	if (!all)
 		return;
-	all->c->commit_watch = NULL;
+	all->c->commit_watch[1].fn = NULL;
 	sim_cancel(all->c->w, &all->look);
 	for (unsigned i = 0; i < all->count; i++) {
 		sim_cancel(all->c->w, &all->agent[i].work);

@@ -258,7 +258,6 @@ static void committed(void *arg)
 	const struct ash_map_cut *cut;
 	uint64_t newest;
 
-	sim_cluster_follow(x->c);
 	capture_published(x);
 	cut = ash_map_next_cut(x->c->map, 0);
 	newest = cut ? cut->version : 0;
@@ -337,7 +336,7 @@ void snapshots_start(struct snapshots *x, struct faults *faults)
 {
 	x->faults = faults;
 	x->c->turn_watch[0] = (struct sim_turn_watch){after_turn, x};
-	sim_mdm_watch(x->c->mdm, committed, x);
+	x->c->commit_watch[0] = (struct sim_commit_watch){committed, x};
 	sim_in(x->c->w, &x->next, x->gap_ns);
 }
 

@@ -324,8 +324,9 @@ static void on_commit(void *arg)
 	struct sim_cluster *c = arg;
 
 	sim_cluster_follow(c);
-	if (c->commit_watch)
-		c->commit_watch(c->commit_watch_arg);
+	for (unsigned i = 0; i < sizeof(c->commit_watch) / sizeof(c->commit_watch[0]); i++)
+		if (c->commit_watch[i].fn)
+			c->commit_watch[i].fn(c->commit_watch[i].arg);
 }
 
 bool sim_all_in_sync(struct sim_cluster *c)

@@ -143,8 +143,10 @@ struct sim_cluster {
 		void (*after)(void *arg, const struct sim_reactor *reactor); /* may be NULL */
 		void *arg;
 	} turn_watch[4]; /* of the snapshots, sealing, protection and long comparisons */
-	void (*commit_watch)(void *arg); /* of the agents; @map is current. May be NULL. */
-	void *commit_watch_arg;
+	struct sim_commit_watch {
+		void (*fn)(void *arg); /* @map is current. May be NULL. */
+		void *arg;
+	} commit_watch[3];	 /* of the snapshots, agents and drills */
 	uint64_t comparisons_ns; /* see long_comparison() */
 	struct shards *shards;	 /* NULL without sealing */
 };

@@ -165,7 +165,8 @@ static const char *compare_with_run(struct sim_cluster *c, const struct outlook_
 		return "its plan promised redundancy, but a chunk had no shard to spare";
 	if (!o->predicted || o->changed)
 		return NULL;
-	if (o->exposed && o->what_if_last_replica != o->lost_redundancy)
+	if (o->exposed && (o->what_if_last_replica ? !o->lost_redundancy && !o->had_last_replica
+						   : o->lost_redundancy))
 		return "what-if was wrong about PGs with one replica";
 	if (o->what_if == OUTCOME(TOO_FEW_UNITS) && rebuilt && !o->drains)
 		return "what-if saw too few fault units, but its rebuild completed";
@@ -212,6 +213,26 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 	if (!o->exposed && !o->changed && ash_drill_phase(d, MDM_DRILL_PHASE(DEGRADED)) &&
 	    !ash_drill_phase(d, MDM_DRILL_PHASE(REBUILT)) && lacks_only(st, d))
 		look_at_data(c, o);
+}
+
+void outlook_watch_commit(struct sim_cluster *c, struct outlook_watch *o)
+{
+	const struct mdm_state *st = sim_mdm_state(c->mdm);
+	const Pb__Drill *d = st ? mdm_drill_running(st) : NULL;
+
+	if (!d || d->id != o->drill || !o->predicted || o->exposed)
+		return;
+	SIM_EACH_GROUP(c, g) {
+		const struct ash_row *row = sim_row(c, g);
+
+		for (unsigned i = 0; i < row->replicas; i++) {
+			const Pb__Device *dev = mdm_device(st, row->replica[i].device);
+
+			o->had_last_replica |= row->replica[i].state == ASH_REPLICA_ABSENT && dev &&
+					       mdm_drill_hits(d, dev) &&
+					       pieces_of_row(c, row).count == 1;
+		}
+	}
 }
 
 void outlook_compare(struct sim_cluster *c, const struct outlook_watch *o, const Pb__Drill *d)

@@ -18,10 +18,13 @@ struct outlook_watch {
 	/* While only the target was missing, one more server could have taken data with it. */
 	bool lost_redundancy;
 	bool lost_shard_margin;
+	bool had_last_replica; /* a PG of the target, at some commit before @exposed */
 };
 
 /* Call it at least twice a second while a drill runs. No time passes. */
 void outlook_watch(struct sim_cluster *c, struct outlook_watch *o);
+/* A move in progress may restore a PG's redundancy between two calls of outlook_watch(). */
+void outlook_watch_commit(struct sim_cluster *c, struct outlook_watch *o);
 /* @d has ended, with any verdict. What the run did not get to is not compared. */
 void outlook_compare(struct sim_cluster *c, const struct outlook_watch *o, const Pb__Drill *d);
 

@@ -762,6 +762,7 @@ static void work(struct run *r)
 	drills_finish(r->drills);
 	without_lost(r);
 	targets_finish(r->targets);
+	scrub_readmit_worn_out(r->c, at_rest);
 	even_out(r);
 	if (r->retains) {
 		retention_end(r->c);

@@ -11,6 +11,7 @@
 #include "sds/core/store/store.h"
 
 #define DAMAGE_MOST 8
+#define DEFAULT_ERROR_BUDGET 50
 #define ROUND_WITHIN (120 * SIM_S)
 #define ROUNDS_MOST 10
 #define SICK_WITHIN (60 * SIM_S)
@@ -559,4 +560,10 @@ void scrub_readmit_sick_disks(struct sim_cluster *c, bool (*at_rest)(struct sim_
 {
 	if (!c->w->failed && end_evictions(c))
 		bring_back(c, at_rest);
+}
+
+void scrub_readmit_worn_out(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c))
+{
+	if (c->w->n.medium_error >= DEFAULT_ERROR_BUDGET && any_out(c))
+		scrub_readmit_sick_disks(c, at_rest);
 }

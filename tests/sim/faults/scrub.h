@@ -40,5 +40,7 @@ bool scrub_all(struct sim_cluster *c);
 void scrub_keep_sick_disks(struct sim_cluster *c);
 /* The same, and brings back the devices that have already been evicted. */
 void scrub_readmit_sick_disks(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c));
+/* Only if the seed's medium errors explain an eviction. Any other fails the wait for rest. */
+void scrub_readmit_worn_out(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *c));
 
 #endif

@@ -36,6 +36,9 @@ static bool is_current(const struct sds_pg *pg, const struct block_case *c,
 					  false);
 	if (c->source != SOURCE_WITNESS)
 		return false;
+	/* A write that was in flight at the outage may have reached only the primary. */
+	if (other.differs && witness_noted(pg, WITNESS_BLOCK_READ, block))
+		return false;
 	return is_undecided(pg, other.witness, block) ||
 	       (c->job == FOR_READ_REPAIR && c->other == BLOCK_VERIFIED &&
 		witness_is_promotable(pg, other.witness));

@@ -11,6 +11,7 @@ struct sds_store;
 /* The other replica of a struct block_case. Each job sets the member that it needs. */
 struct other_replica {
 	uint64_t witness; /* its device, for SOURCE_WITNESS */
+	bool differs;	  /* from the trusted checksum of the primary's damaged block */
 	unsigned index;	  /* in the row, for a read's SOURCE_STALE */
 	/* For the target of a resync, whose steps can outlive the primary role: */
 	uint64_t left_gen;

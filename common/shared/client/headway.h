@@ -464,11 +464,13 @@ static inline void ash_headway_begin_period(struct ash_headway *h, uint64_t now_
 
 /*
  * Large replies come in bunches, so the rate of a few can exceed the link's by a fifth. If the
- * first period measured that, the window would have nothing to yield.
+ * first period measured that, the window would have nothing to yield. A plea's bound rests on
+ * several periods anyway.
  */
 static inline bool ash_headway_period_is_over(const struct ash_headway *h, uint64_t now_ns)
 {
-	uint64_t requests = h->open_rate ? ASH_HEADWAY_PERIOD_REQUESTS : ASH_HEADWAY_FIRST_REQUESTS;
+	bool measures = !h->open_rate && h->lag > ASH_HEADWAY_ONE;
+	uint64_t requests = measures ? ASH_HEADWAY_FIRST_REQUESTS : ASH_HEADWAY_PERIOD_REQUESTS;
 
 	return now_ns >= h->began_ns + h->period_ns &&
 	       (h->tally.requests >= requests || ash_headway_is_stuck(h, now_ns) ||

@@ -40,7 +40,7 @@ enum block_fact {
 	/* A second witness has the other version too. */
 	FACT_SECONDED = 1 << 3,
 	/* The other replica has missed no acknowledged change of the block, and no client has seen
-	 * an unverified version of it, or a verified one that differs. */
+	 * a version of it that may differ. */
 	FACT_CURRENT = 1 << 4,
 	/* Neither replica has changed the chunk; the resync only looks for damage. */
 	FACT_CLEAN = 1 << 5,

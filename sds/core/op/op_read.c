@@ -10,6 +10,7 @@
 #include "common/base/crc.h"
 #include "sds/core/op/admit.h"
 #include "sds/core/op/read_int.h"
+#include "sds/core/pg/current.h"
 #include "sds/core/store/evidence.h"
 
 /* ------------------------------------------------------------ through layers */
@@ -72,7 +73,7 @@ void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *
 
 /* ------------------------------------------------------------ answering */
 
-/* After a repair that the disk has refused, the stored checksum is not that of the reply. */
+/* After a repair that the disk has refused, the reply has a witness's version. */
 static void note_for_witnesses(const struct sds_op *op)
 {
 	if (op->secondary || !pg_has_witnesses(op->pg) || (op->exclusive && op->pg->worn))
@@ -85,8 +86,7 @@ static void note_for_witnesses(const struct sds_op *op)
 		layer = op->layered ? chain_source(op, first, &blocks) : op_layer(op);
 		if (!layer)
 			return;
-		witness_note(op->pg, WITNESS_BLOCK_READ,
-			     (struct sds_block_run){layer, op->chunk, first, blocks});
+		current_note_read(op->pg, (struct sds_block_run){layer, op->chunk, first, blocks});
 	}
 }
 

@@ -117,19 +117,6 @@ static unsigned witness_facts(const struct sds_op *op, const struct ash_msg *m, 
 	       (has_checksum(m, i, old) ? FACT_OLD_CHECKSUM : 0);
 }
 
-static bool differs_from_damaged(const struct sds_op *op, const struct block_case *c,
-				 const struct ash_msg *m, unsigned i)
-{
-	uint32_t stored = op->read.crc[i];
-
-	if (!(c->own & (BLOCK_CORRUPT | BLOCK_UNREADABLE)) || (c->facts & FACT_EQUAL))
-		return false;
-	if (c->own == BLOCK_UNREADABLE)
-		stored = sds_store_trusted_checksum(op->dev->store, op_layer(op), op->chunk,
-						    op->read.first + i);
-	return stored && !has_checksum(m, i, stored);
-}
-
 static unsigned stale_facts(const struct sds_op *op, const struct ash_msg *m)
 {
 	if (!op->read.stale_crc)
@@ -152,15 +139,10 @@ static struct block_verdict judge_reply(const struct sds_op *op, const struct as
 		c.facts |= FACT_EQUAL;
 	if (c.own == BLOCK_CORRUPT && has_checksum(m, i, op->read.crc[i]))
 		c.facts |= FACT_CHECKSUM;
-	if (c.source == SOURCE_WITNESS) {
-		struct other_replica other = {.witness = op->read.witness,
-					      .differs = differs_from_damaged(op, &c, m, i)};
-
-		c.facts |=
-			current_fact(op->pg, &c, other, block_at(op, i)) | witness_facts(op, m, i);
-	} else if (c.source == SOURCE_STALE && !op->read.status) {
+	if (c.source == SOURCE_WITNESS)
+		c.facts |= read_witness_fact(op, &c, i) | witness_facts(op, m, i);
+	else if (c.source == SOURCE_STALE && !op->read.status)
 		c.facts |= stale_facts(op, m);
-	}
 	return block_decide(c);
 }
 

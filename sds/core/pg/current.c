@@ -1,28 +1,71 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/pg/current.h"
 
+#include <sys/param.h>
+
 #include "sds/core/pg/pg.h"
 #include "sds/core/store/regions.h"
 
 /*
- * A lost cache does not matter here: what is not dirty is durable on every replica.
- * @by_region: a clean region of a dirty chunk counts too.
+ * The regions of a chunk that a replica which left in @gen may lack. A lost cache does not matter
+ * here: what is not dirty is durable on every replica.
  */
+static uint32_t regions_changed_since(const struct sds_chunk_info *info, uint64_t gen)
+{
+	if (info->stamp >= gen)
+		return ASH_REGIONS_ALL;
+	return info->unsettled ? ~info->clean : 0;
+}
+
+/* @by_region: a clean region of a dirty chunk counts too. */
 static bool is_unchanged_since(const struct sds_store *store, struct sds_block_run block,
 			       uint64_t gen, bool by_region)
 {
 	struct sds_chunk_info info;
 
-	return sds_store_lookup(store, block.node, block.chunk, &info) && info.stamp < gen &&
-	       (!info.unsettled || (by_region && ash_regions_have(info.clean, block.first)));
+	return sds_store_lookup(store, block.node, block.chunk, &info) &&
+	       (by_region || !info.unsettled) &&
+	       !ash_regions_have(regions_changed_since(&info, gen), block.first);
+}
+
+/* Only in these can a write that was in flight at the outage have reached the primary alone. */
+static uint32_t regions_in_doubt(const struct sds_pg *pg, struct sds_block_run run)
+{
+	struct sds_chunk_info info;
+
+	if (pg->dev->state != DEV_OPEN ||
+	    !sds_store_lookup(pg->dev->store, run.node, run.chunk, &info))
+		return 0;
+	return regions_changed_since(&info, pg->witnesses.outage_gen);
+}
+
+void current_note_read(struct sds_pg *pg, struct sds_block_run run)
+{
+	uint32_t regions = ASH_RULE(WITNESS_SERVED) ? regions_in_doubt(pg, run) : 0;
+	unsigned end = run.first + run.count;
+
+	for (; regions && run.first < end; run.first += run.count) {
+		run.count = MIN(ASH_REGION_BLOCKS - run.first % ASH_REGION_BLOCKS, end - run.first);
+		if (ash_regions_have(regions, run.first))
+			witness_note_read(pg, run);
+	}
+}
+
+/* An unverified block is noted even after an overflow. */
+static bool may_be_served(const struct sds_pg *pg, enum block_condition own,
+			  struct sds_block_run block)
+{
+	return witness_noted(pg, WITNESS_BLOCK_SERVED, block) ||
+	       (pg->witnesses.reads_overflowed && own != BLOCK_UNVERIFIED &&
+		ash_regions_have(regions_in_doubt(pg, block), block.first));
 }
 
 /* Neither version of the block has been written or served since the outage. */
-static bool is_undecided(const struct sds_pg *pg, uint64_t witness, struct sds_block_run block)
+static bool is_undecided(const struct sds_pg *pg, enum block_condition own, uint64_t witness,
+			 struct sds_block_run block)
 {
 	return pg_has_witnesses(pg) && !witness_may_lack_writes(pg, witness) &&
-	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, block) &&
-	       !witness_noted(pg, WITNESS_BLOCK_SERVED, block);
+	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, block) && !may_be_served(pg, own, block);
 }
 
 static bool is_current(const struct sds_pg *pg, const struct block_case *c,
@@ -36,10 +79,7 @@ static bool is_current(const struct sds_pg *pg, const struct block_case *c,
 					  false);
 	if (c->source != SOURCE_WITNESS)
 		return false;
-	/* A write that was in flight at the outage may have reached only the primary. */
-	if (other.differs && witness_noted(pg, WITNESS_BLOCK_READ, block))
-		return false;
-	return is_undecided(pg, other.witness, block) ||
+	return is_undecided(pg, c->own, other.witness, block) ||
 	       (c->job == FOR_READ_REPAIR && c->other == BLOCK_VERIFIED &&
 		witness_is_promotable(pg, other.witness));
 }

@@ -11,7 +11,6 @@ struct sds_store;
 /* The other replica of a struct block_case. Each job sets the member that it needs. */
 struct other_replica {
 	uint64_t witness; /* its device, for SOURCE_WITNESS */
-	bool differs;	  /* from the trusted checksum of the primary's damaged block */
 	unsigned index;	  /* in the row, for a read's SOURCE_STALE */
 	/* For the target of a resync, whose steps can outlive the primary role: */
 	uint64_t left_gen;
@@ -21,5 +20,7 @@ struct other_replica {
 /* FACT_CURRENT if it holds for the first block of @block at the primary @pg, else 0. */
 unsigned current_fact(const struct sds_pg *pg, const struct block_case *c,
 		      struct other_replica other, struct sds_block_run block);
+/* The primary @pg, which has witnesses, is sending these blocks to a client. */
+void current_note_read(struct sds_pg *pg, struct sds_block_run run);
 
 #endif

@@ -33,6 +33,7 @@ struct sds_witnesses {
 				 */
 	uint64_t restarted_ns;	/* when the PG got its primary */
 	bool used_by_clients;	/* since the outage */
+	bool reads_overflowed;	/* any verified block may have been served */
 	struct sds_witness of[ASH_ROW_REPLICAS_MAX];
 	struct ash_htab blocks; /* bitmaps of 64 blocks */
 };
@@ -42,7 +43,6 @@ enum sds_block_history {
 	WITNESS_BLOCK_SERVED,
 	WITNESS_BLOCK_FILLED,	/* a resync has sent it to a witness that lacked it */
 	WITNESS_BLOCK_REPLACED, /* a resync has replaced or freed a witness's version */
-	WITNESS_BLOCK_READ,	/* a client has read the version whose checksum the primary has */
 };
 
 /* Blocks of one chunk. */
@@ -93,6 +93,8 @@ bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device);
 void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t asked_ns);
 void witness_note_answer(struct sds_pg *pg, uint64_t device);
 void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
+/* Notes verified blocks as served. Unlike witness_note(), it never costs the PG its witnesses. */
+void witness_note_read(struct sds_pg *pg, struct sds_block_run run);
 /* Whether that has been noted of any block of @run. */
 bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
 /* At the witness or stale replica: its open device of that incarnation that left last, or NULL. */

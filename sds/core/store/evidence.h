@@ -29,9 +29,6 @@ void sds_store_note_checksummed(struct sds_store *store, uint64_t map_version);
  */
 uint32_t sds_store_checksum_before_crash(const struct sds_store *store, uint64_t node,
 					 uint64_t chunk, unsigned block, uint64_t left_gen);
-/* The block's trusted checksum, also if its data is unreadable. 0: none is in memory. */
-uint32_t sds_store_trusted_checksum(struct sds_store *store, uint64_t node, uint64_t chunk,
-				    unsigned block);
 
 /* Whether this open found no table digest, so that its stubs and zero marks are unproven. */
 bool sds_store_was_audited(const struct sds_store *store);

@@ -75,18 +75,6 @@ void sds_store_confirm(struct sds_store *s, uint64_t node, uint64_t chunk, unsig
 			trust(s, page, block);
 }
 
-uint32_t sds_store_trusted_checksum(struct sds_store *s, uint64_t node, uint64_t chunk,
-				    unsigned block)
-{
-	uint32_t ext = sds_index_find(s, node, chunk);
-	const struct sds_page *page;
-
-	if (ext == SDS_NONE || s->ext[ext].page == SDS_NONE)
-		return 0;
-	page = sds_page_of(s, ext);
-	return ash_bit_get(page->known, block) ? page->crc[block] : 0;
-}
-
 void sds_restored_write(struct sds_store *s, bool all)
 {
 	struct sds_pages *p = &s->pages;

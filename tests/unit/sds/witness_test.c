@@ -369,16 +369,18 @@ static void a_served_block_stays_when_the_witness_returns(void **state)
 	expect_reported(p, 1, 1);
 }
 
-/* A write of block 1 has reached only the primary. Then all three blocks are damaged there. */
-static void damage_after_a_write_in_flight(struct pair *p, bool is_read, bool unreadable)
+/* A write of block 1 has reached only the primary. */
+static void write_in_flight(struct pair *p)
 {
 	fill(p->x, 'b');
 	side_store(p->x,
 		   (struct sds_store_op){
 			   .kind = SDS_STORE_WRITE, .node = NODE, .first_block = 1, .blocks = 1});
 	outage(p, false);
-	if (is_read)
-		pair_expect(p, "aba.");
+}
+
+static void damage_three_blocks(struct pair *p, bool unreadable)
+{
 	for (unsigned block = 0; block < 3; block++)
 		if (unreadable)
 			simdisk_medium_error(p->x->disk,
@@ -396,19 +398,61 @@ static void expect_only_the_middle_block_lost(struct pair *p)
 
 static void a_block_that_was_read_does_not_revert_when_it_becomes_unreadable(void **state)
 {
-	damage_after_a_write_in_flight(*state, true, true);
+	write_in_flight(*state);
+	pair_expect(*state, "aba.");
+	damage_three_blocks(*state, true);
 	expect_only_the_middle_block_lost(*state);
 }
 
 static void a_block_that_was_read_does_not_revert_when_it_is_corrupted(void **state)
 {
-	damage_after_a_write_in_flight(*state, true, false);
+	write_in_flight(*state);
+	pair_expect(*state, "aba.");
+	damage_three_blocks(*state, false);
 	expect_only_the_middle_block_lost(*state);
+}
+
+static void a_first_write_that_was_read_is_not_dropped_when_it_is_corrupted(void **state)
+{
+	struct pair *p = *state;
+
+	fill(p->x, 'b');
+	side_store(p->x,
+		   (struct sds_store_op){
+			   .kind = SDS_STORE_WRITE, .node = NODE, .first_block = 3, .blocks = 1});
+	outage(p, false);
+	pair_expect(p, "aaab");
+	put_block(p->x, 3, 'x');
+	assert_int_equal(read_status(p, 3), ASH_ST_MEDIUM);
+}
+
+static void reads_of_settled_chunks_are_not_recorded(void **state)
+{
+	struct pair *p = *state;
+
+	sds_store_mark(p->x->dev.store, 2);
+	sds_store_equal(p->x->dev.store, NODE, CHUNK, 2);
+	outage(p, false);
+	pair_expect(p, "aaa.");
+	assert_int_equal(p->x->s.witness_bitmaps, 0);
+}
+
+static void too_many_reads_cost_no_witness_and_revert_nothing(void **state)
+{
+	struct pair *p = *state;
+
+	write_in_flight(p);
+	p->x->s.witness_bitmaps = 1U << 20;
+	pair_expect(p, "aba.");
+	p->x->s.witness_bitmaps = 0;
+	damage_three_blocks(p, false);
+	expect_only_the_middle_block_lost(p);
 }
 
 static void a_write_in_flight_that_nobody_has_read_may_revert(void **state)
 {
-	damage_after_a_write_in_flight(*state, false, true);
+	write_in_flight(*state);
+	damage_three_blocks(*state, true);
 	pair_expect(*state, "aaa.");
 }
 
@@ -757,6 +801,9 @@ int main(int argc, char **argv)
 		TEST(a_served_block_stays_when_the_witness_returns),
 		TEST(a_block_that_was_read_does_not_revert_when_it_becomes_unreadable),
 		TEST(a_block_that_was_read_does_not_revert_when_it_is_corrupted),
+		TEST(a_first_write_that_was_read_is_not_dropped_when_it_is_corrupted),
+		TEST(reads_of_settled_chunks_are_not_recorded),
+		TEST(too_many_reads_cost_no_witness_and_revert_nothing),
 		TEST(a_write_in_flight_that_nobody_has_read_may_revert),
 		TEST(the_primarys_last_checksum_vouches_for_an_unverified_witness),
 		TEST(old_data_is_not_copied_while_the_witness_returns),

@@ -34,7 +34,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   target_link_libraries(ashlar_simcluster PUBLIC
     ashlar_simworld ashlar_mdm_core ashlar_sds_core ashlar_sdc_core ashlar_map ashlar_proto
     ashlar_sds_cache_audit ashlar_simulate)
-  ashlar_program(ashlar-sim main.c run.c run_shape.c)
+  ashlar_program(ashlar-sim main.c run.c run_closing.c run_shape.c)
   target_link_libraries(ashlar-sim PRIVATE ashlar_simcluster)
   ashlar_unit_test(test_sim_flush_counts SOURCES selftest/test_flush_counts.c LIBS ashlar_simcluster)
   target_link_options(test_sim_flush_counts PRIVATE -Wl,--wrap=sds_store_submit)

@@ -4,34 +4,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/admin/agents.h"
-#include "tests/sim/admin/caches.h"
-#include "tests/sim/admin/classes.h"
-#include "tests/sim/admin/drills.h"
-#include "tests/sim/admin/encryption.h"
-#include "tests/sim/admin/nearest.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/admin/regroup.h"
 #include "tests/sim/admin/retention.h"
-#include "tests/sim/admin/sealing.h"
-#include "tests/sim/admin/security.h"
-#include "tests/sim/admin/sideline.h"
-#include "tests/sim/admin/snapshots.h"
-#include "tests/sim/admin/targets.h"
-#include "tests/sim/admin/upgrade.h"
-#include "tests/sim/admin/write_minimum.h"
 #include "tests/sim/capacity/capacity.h"
 #include "tests/sim/checks/room.h"
 #include "tests/sim/faults/cancel_steps.h"
-#include "tests/sim/faults/cut_off.h"
-#include "tests/sim/faults/divergence.h"
-#include "tests/sim/faults/excuses.h"
 #include "tests/sim/faults/integrity.h"
 #include "tests/sim/faults/lost_chunk.h"
 #include "tests/sim/faults/multipath.h"
-#include "tests/sim/faults/outage.h"
 #include "tests/sim/faults/scrub.h"
 #include "tests/sim/load/greedy.h"
+#include "tests/sim/run_int.h"
 #include "tests/sim/run_shape.h"
 
 #define DRAINS_MAX 3
@@ -39,37 +23,7 @@
 #define AT_REST_WITHIN (120 * SIM_S)
 #define BALANCED_WITHIN (300 * SIM_S) /* devices that were accused often wait longest */
 
-struct run {
-	struct sim_world w;
-	struct sim_cluster *c;
-	struct sim_security security;
-	struct sim_encryption encryption;
-	struct nearest nearest;
-	struct sideline sideline;
-	struct sim_upgrade upgrade;
-	struct sim_classes classes;
-	struct excuses excuses;
-	struct write_minimum write_minimum;
-	struct targets *targets;
-	struct agents *agents;
-	struct load *load;
-	struct checks *checks;
-	struct faults *faults;
-	struct change *change;
-	struct loss *loss;
-	struct fleet *fleet;
-	struct upkeep *upkeep;
-	struct caches *caches;
-	struct sealing *sealing;
-	struct drills *drills;
-	struct snapshots *snapshots; /* NULL: none in this seed */
-	uint64_t ops, kinds, calm_ns;
-	unsigned stopped;
-	bool closes; /* with the closing scenarios */
-	bool retains;
-};
-
-static struct run *the_run; /* for sim_run_until(): one at a time in a process */
+struct run *the_run;
 
 static bool opened_all(struct sim_cluster *c)
 {
@@ -132,7 +86,7 @@ static bool all_asleep(struct sim_cluster *c)
 	return true;
 }
 
-static bool at_rest(struct sim_cluster *c)
+bool at_rest(struct sim_cluster *c)
 {
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		if (!c->sds[i].p || c->sds[i].p->paused ||
@@ -226,7 +180,7 @@ static bool within(struct run *r, bool (*done)(struct sim_cluster *c), uint64_t 
 	}
 }
 
-static void rest(struct run *r)
+void rest(struct run *r)
 {
 	if (!within(r, at_rest, AT_REST_WITHIN))
 		explain(r);
@@ -269,7 +223,7 @@ static bool balanced(struct sim_cluster *c)
 }
 
 /* What was not added yet is added now; then copies and primaries find their places. */
-static void even_out(struct run *r)
+void even_out(struct run *r)
 {
 	if (!within(r, complete, BALANCED_WITHIN))
 		sim_fail(&r->w, "liveness", "devices cannot be removed or added");
@@ -286,177 +240,7 @@ static void no_strays(struct run *r)
 			 "a device holds chunks of groups without a part in them");
 }
 
-static bool calm(struct sim_cluster *c)
-{
-	return c->w->now >= the_run->calm_ns;
-}
-
-/* What the servers have to find by themselves. One that was hardly heard of before the faults ended
- * may be declared failed a second later: not in the midst of this, when the other copy is damaged.
- */
-static void without_clients(struct run *r)
-{
-	bool full = false;
-
-	r->calm_ns = r->w.now + 2 * SIM_S;
-	if (!r->w.failed)
-		sim_run_until(r->c, calm, 10 * SIM_S);
-	rest(r);
-	/* Copies on a device that fails are given up: not beside damaged ones. */
-	if (r->w.journal_worn)
-		return;
-	for (unsigned v = 0; v < r->c->shape.volumes; v++)
-		full |= r->c->shape.sparse[v];
-	if (!r->w.failed && sim_chance(&r->w, 200))
-		scrub_heals(r->c, r->checks);
-	if (!r->w.failed && sim_chance(&r->w, 100))
-		scrub_reads_heal(r->c, r->load);
-	if (!r->w.failed && layout_has_spare_set(r->c) && !full && sim_chance(&r->w, 150))
-		scrub_fails_out(r->c, at_rest);
-	else if (!r->w.failed && layout_has_spare_set(r->c) && !full && sim_chance(&r->w, 120))
-		scrub_moves_on(r->c, r->load);
-}
-
-/* Where a disk is worn out a copy may be away at any moment: I/O waits for the other one. */
-static bool has_worn_disks(const struct run *r)
-{
-	return r->w.n.write_error || r->w.n.meta_error || r->w.n.worn;
-}
-
-static void without_network(struct run *r)
-{
-	if (!(r->kinds & 1ull << FAULT_CUT_OFF) || has_worn_disks(r) ||
-	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 100))
-		return;
-	rest(r);
-	if (!r->w.failed)
-		cut_off_is_noticed(r->c, r->load);
-}
-
-static void with_small_mtu(struct run *r)
-{
-	if (r->kinds != 1ull << FAULT_MTU || has_worn_disks(r))
-		return;
-	rest(r);
-	if (!r->w.failed)
-		mtu_mismatch_is_noticed(r->c, r->load);
-}
-
-/* Half of the seeds with worn disks keep the wear. Return: whether this one does. */
-static bool prepare_outage(struct run *r)
-{
-	bool worn = has_worn_disks(r) && sim_chance(&r->w, 500);
-
-	if (worn)
-		faults_keep_wear(r->faults);
-	else
-		faults_end_wear(r->faults);
-	even_out(r);
-	return worn;
-}
-
-static void with_outage(struct run *r)
-{
-	bool worn;
-
-	if (!(r->kinds & 1ull << FAULT_OUTAGE) || layout_is_pairs(&r->c->shape) ||
-	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
-		return;
-	write_minimum_set(&r->write_minimum, 1); /* the scenario writes to a last replica */
-	worn = prepare_outage(r);
-	if (!r->w.failed)
-		outage_is_survived(r->c, r->load, r->checks, worn);
-}
-
-static void with_stranded_writes(struct run *r)
-{
-	bool worn;
-
-	if (!(r->kinds & 1ull << FAULT_DIVERGE) || layout_is_pairs(&r->c->shape) ||
-	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
-		return;
-	worn = prepare_outage(r);
-	write_minimum_set(&r->write_minimum, 2);
-	if (!r->w.failed)
-		outage_strands_writes(r->c, r->load, r->checks, worn);
-}
-
-static void with_restart(struct run *r)
-{
-	if (!(r->kinds & 1ull << FAULT_RESTART) || has_worn_disks(r) ||
-	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 200))
-		return;
-	write_minimum_set(&r->write_minimum, 1); /* the scenario writes to a last replica */
-	even_out(r);
-	if (!r->w.failed)
-		outage_after_restart(r->c, r->load, r->checks);
-}
-
-static void with_accepted_loss(struct run *r)
-{
-	if (!(r->kinds & 1ull << FAULT_RESTART) || has_worn_disks(r) ||
-	    layout_is_pairs(&r->c->shape) || !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 200))
-		return;
-	even_out(r);
-	write_minimum_set(&r->write_minimum, 2);
-	if (!r->w.failed)
-		outage_ends_in_loss(r->c, r->load, r->checks);
-}
-
-static void with_shards_away(struct run *r)
-{
-	if (!r->sealing)
-		return;
-	even_out(r);
-	sealing_outage(r->sealing);
-}
-
-static void with_drill(struct run *r)
-{
-	if (!r->drills || has_worn_disks(r))
-		return;
-	even_out(r);
-	if (!r->w.failed)
-		drills_alone(r->drills);
-}
-
-static void with_slow_disk(struct run *r)
-{
-	if (!r->sideline.c || has_worn_disks(r))
-		return;
-	even_out(r);
-	if (!r->w.failed)
-		sideline_slow_disk(&r->sideline);
-}
-
-static void with_greedy_volume(struct run *r)
-{
-	if (!r->c->shape.greedy || has_worn_disks(r))
-		return;
-	even_out(r);
-	if (!r->w.failed)
-		greedy_harms_nobody(r->c, r->load);
-}
-
-static void with_rolling_restart(struct run *r)
-{
-	if (!r->agents || has_worn_disks(r))
-		return;
-	even_out(r);
-	if (!r->w.failed)
-		agents_restart_all(r->agents);
-}
-
-static void with_iops_limit(struct run *r)
-{
-	if (!r->classes.c)
-		return;
-	even_out(r);
-	if (!r->w.failed)
-		classes_limit_holds(&r->classes);
-}
-
-static void read_everything(struct run *r)
+void read_everything(struct run *r)
 {
 	if (r->w.failed)
 		return;
@@ -466,64 +250,14 @@ static void read_everything(struct run *r)
 		explain(r);
 }
 
-static void settle(void)
+void settle(void)
 {
 	even_out(the_run);
 }
 
-static void read_all(void)
+void read_all(void)
 {
 	read_everything(the_run);
-}
-
-/* Failing disks take replicas and checksum pages away at any time: then no good one may be left. */
-static void while_down(struct run *r)
-{
-	const struct integrity t = {r->c, r->load, r->checks, settle, read_all};
-	bool worn = r->w.n.write_error || r->w.n.meta_error;
-
-	if (r->w.failed || worn || !(r->kinds & 1ull << FAULT_BITROT))
-		return;
-	switch (sim_below(&r->w, few_kinds(r->kinds) ? 5 : 20)) {
-	case 0:
-		integrity_rot_after_crash(&t);
-		break;
-	case 1:
-		integrity_rot_without_checksums(&t);
-		break;
-	case 2:
-		integrity_rollback(&t);
-		break;
-	case 3:
-		integrity_revert_while_open(&t);
-		break;
-	case 4:
-		integrity_clone(&t);
-		break;
-	default:
-		break;
-	}
-	if (!r->w.failed)
-		integrity_damage_in_outage(&t);
-	if (!r->w.failed && sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
-		integrity_lose_journal_end(&t, sim_chance(&r->w, 500));
-}
-
-/* At rest, or a job would spread the primary's version before the scrub. */
-static void with_divergence(struct run *r)
-{
-	for (unsigned v = 0; v < r->c->shape.volumes; v++)
-		if (r->c->shape.sparse[v])
-			return;
-	if (r->w.failed || has_worn_disks(r) || !ash_map_has_feature(r->c->map, ASH_GATE_OUTAGES) ||
-	    !(r->kinds & 1ull << FAULT_BITROT) ||
-	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 200))
-		return;
-	even_out(r);
-	sealing_settle(r->sealing);
-	if (!r->w.failed)
-		divergence_is_outvoted(r->c, r->checks);
-	read_everything(r);
 }
 
 static void on_stopped(void *arg)
@@ -718,19 +452,6 @@ static void saturate_during_faults(struct run *r)
 	greedy_set(r->c, r->load, false);
 }
 
-static void closing_scenarios(struct run *r)
-{
-	while_down(r);
-	with_divergence(r);
-	without_clients(r);
-	without_network(r);
-	with_small_mtu(r);
-	with_outage(r);
-	with_stranded_writes(r);
-	with_restart(r);
-	with_accepted_loss(r);
-}
-
 static void work(struct run *r)
 {
 	saturate_during_faults(r);
@@ -775,14 +496,7 @@ static void work(struct run *r)
 		sim_fail(&r->w, "room", "a device is full while the pool is not");
 	if (!r->w.failed && r->kinds == 1ull << FAULT_LINK_CUT)
 		multipath_check_failover(r->c, r->load);
-	if (r->closes)
-		closing_scenarios(r);
-	with_shards_away(r);
-	with_drill(r);
-	with_slow_disk(r);
-	with_greedy_volume(r);
-	with_rolling_restart(r);
-	with_iops_limit(r);
+	run_scenarios_at_rest(r);
 	caches_remove(r->caches);
 	even_out(r);
 	no_strays(r);

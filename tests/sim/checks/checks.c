@@ -528,6 +528,36 @@ static void start_read(struct checks *k, struct copy *copy, struct sim_sds *s, u
 	sim_proc_push(sim_owner(s, device)->p, &copy->item);
 }
 
+struct pg_search {
+	const struct ash_map *map;
+	const struct sds_store_op *read;
+	bool found;
+};
+
+static void compare_pgs(void *arg, uint64_t node, uint64_t chunk)
+{
+	struct pg_search *search = arg;
+	struct ash_map_pool *pool[2];
+	uint32_t pg[2];
+
+	search->found |= !ash_map_locate(search->map, node, chunk, &pool[0], &pg[0]) &&
+			 !ash_map_locate(search->map, search->read->node, search->read->chunk,
+					 &pool[1], &pg[1]) &&
+			 pool[0] == pool[1] && pg[0] == pg[1];
+}
+
+/* A block that its disk refuses is not moved while another replica has bad blocks in the PG. */
+static bool awaits_bad_blocks(struct checks *k, unsigned v, uint64_t lba, const struct copy *worn,
+			      const struct copy *sound)
+{
+	struct pg_search search = {.map = k->c->map, .read = &sound->op};
+
+	if (worn->status != -EIO || !load_was_refused(k->load, v, lba))
+		return false;
+	sds_store_bad_blocks(sound->store, &(uint64_t){0}, UINT32_MAX, compare_pgs, &search);
+	return search.found;
+}
+
 static void check_block(struct checks *k, unsigned v, uint64_t chunk, unsigned b,
 			const struct copy *first, const struct copy *other, uint64_t dev_a,
 			uint64_t dev_b)
@@ -544,6 +574,9 @@ static void check_block(struct checks *k, unsigned v, uint64_t chunk, unsigned b
 		return;
 	/* Damage may make a replica unreadable, but never readable and different. */
 	if ((first->status || other->status) && load_copies_may_differ(k->load, v, lba))
+		return;
+	if (awaits_bad_blocks(k, v, lba, first, other) ||
+	    awaits_bad_blocks(k, v, lba, other, first))
 		return;
 	k->differs = true;
 	if (k->tentative)

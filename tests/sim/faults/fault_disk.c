@@ -70,6 +70,17 @@ uint64_t fault_pick_block(struct faults *f, struct sim_disk *disk)
 	return at;
 }
 
+static void make_unreadable(struct faults *f, struct sim_disk *disk, uint64_t at)
+{
+	unsigned volume = 0;
+	uint64_t lba = 0;
+
+	identify(f, disk, at, &volume, &lba);
+	sim_disk_medium_error(disk, at);
+	load_note_unreadable(f->load, volume, lba);
+	fault_rot_damaged(f, volume, lba);
+}
+
 void fault_medium_error(struct faults *f)
 {
 	struct sim_disk *disk = fault_any_disk(f);
@@ -81,7 +92,7 @@ void fault_medium_error(struct faults *f)
 		if (at == UINT64_MAX)
 			return;
 		f->c->w->n.medium_error++;
-		sim_disk_medium_error(disk, at);
+		make_unreadable(f, disk, at);
 	}
 }
 
@@ -144,7 +155,7 @@ void fault_write_error(struct faults *f, struct sim_disk *disk)
 			sim_disk_wear(disk, at);
 		sim_disk_watch_worn(disk, expect_refusals, f); /* the place may be used anew */
 		if (at != UINT64_MAX && sim_chance(w, 500))
-			sim_disk_medium_error(disk, at);
+			make_unreadable(f, disk, at);
 		return;
 	}
 	f->refusals += (unsigned)sim_between(w, 1, 4);

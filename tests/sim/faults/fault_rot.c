@@ -63,13 +63,17 @@ static bool was_being_written(struct faults *f, const struct rot_pg *pg, const s
 				  BLOCK_SECTORS, since);
 }
 
-/* The witness is corrupt, the primary is damaged too, and neither has a checksum of the write. */
+/*
+ * The witness is corrupt, and the primary is damaged too. Neither has a checksum of a recent write.
+ * Nor does an old checksum help if the primary cannot read the data that would confirm it.
+ */
 static void take_back_from_witness(struct faults *f, uint32_t group)
 {
 	for (const struct rot *rot = f->rot + f->rots; rot-- > f->rot;)
 		if (group_of(f->c, rot) == group &&
 		    load_is_damaged_twice(f->load, rot->volume, rot->lba) &&
-		    was_being_written(f, &f->rot_pg[group], rot))
+		    (was_being_written(f, &f->rot_pg[group], rot) ||
+		     load_is_unreadable(f->load, rot->volume, rot->lba)))
 			medium_unflip(sim_disk_medium(rot->disk), &rot->flip);
 }
 

@@ -130,6 +130,21 @@ void load_expect_refusal(struct load *load, unsigned volume, uint64_t lba)
 	expect(load, volume, lba, 1, REFUSED);
 }
 
+void load_note_unreadable(struct load *load, unsigned volume, uint64_t lba)
+{
+	expect(load, volume, lba, 1, UNREADABLE);
+}
+
+bool load_is_unreadable(const struct load *load, unsigned volume, uint64_t lba)
+{
+	return load->damaged[volume] && load->damaged[volume][lba / 8] & UNREADABLE;
+}
+
+bool load_was_refused(const struct load *load, unsigned volume, uint64_t lba)
+{
+	return load->damaged[volume] && load->damaged[volume][lba / 8] & REFUSED;
+}
+
 bool load_copies_may_differ(const struct load *load, unsigned volume, uint64_t lba)
 {
 	return load->damaged[volume] && load->damaged[volume][lba / 8] & DAMAGED;

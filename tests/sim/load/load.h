@@ -90,6 +90,10 @@ void load_expect_errors(struct load *load, unsigned volume, uint64_t lba, uint32
 bool load_errors_expected(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);
 /* The same where a disk refused to write a sector; but that is no reason for copies to differ. */
 void load_expect_refusal(struct load *load, unsigned volume, uint64_t lba);
+bool load_was_refused(const struct load *load, unsigned volume, uint64_t lba);
+/* The damage that has just been noted is a medium error. */
+void load_note_unreadable(struct load *load, unsigned volume, uint64_t lba);
+bool load_is_unreadable(const struct load *load, unsigned volume, uint64_t lba);
 bool load_copies_may_differ(const struct load *load, unsigned volume, uint64_t lba);
 /* Either of them, somewhere in the group. */
 bool load_group_damaged(const struct load *load, uint32_t group);

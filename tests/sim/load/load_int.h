@@ -75,7 +75,7 @@ struct handle {
 };
 
 /* DAMAGED: on one replica. LOST: perhaps on all. */
-enum { DAMAGED = 1, REFUSED = 2, LOST = 4 };
+enum { DAMAGED = 1, REFUSED = 2, LOST = 4, UNREADABLE = 8 };
 
 struct load {
 	struct sim_cluster *c;
@@ -94,7 +94,7 @@ struct load {
 	uint64_t fill_chunk;
 	unsigned refused;
 	uint64_t hot[SIM_VOLUMES_MAX][HOT_PLACES];
-	uint8_t *damaged[SIM_VOLUMES_MAX]; /* per block: DAMAGED, REFUSED, LOST */
+	uint8_t *damaged[SIM_VOLUMES_MAX]; /* per block: DAMAGED and so on */
 	uint64_t *damaged_ns;		   /* per group: of its first damage; 0 = none */
 	uint64_t *degraded_ns;		   /* per group: until when it lacked a replica */
 };

@@ -19,6 +19,7 @@ struct fleet {
 	bool asked;
 	uint64_t asked_ns;
 	struct sim_event again, look;
+	uint64_t refused[SIM_SDS_MAX][SIM_DISKS_MAX]; /* the last device that was not formatted */
 };
 
 /* It may have been added though nobody heard the answer. */
@@ -177,6 +178,19 @@ static void propose_remove(struct fleet *f, Pb__Kind kind, uint64_t id, bool for
 		sim_mdm_propose(f->c->mdm, &cmd);
 }
 
+/* A disk that cannot be formatted twice, as with a worn label, is exchanged for a sound one. */
+static void note_refusal(struct fleet *f, uint64_t device)
+{
+	unsigned disk;
+	const struct sim_sds *s = sim_sds_of_device(f->c, device, &disk);
+
+	if (!s)
+		return;
+	if (f->refused[s->index][disk] && f->refused[s->index][disk] != device)
+		sim_disk_fail(s->disk[disk], NULL, NULL);
+	f->refused[s->index][disk] = device;
+}
+
 /* A disk that was away when it was to be added is refused for good: the operator takes it out, by
  * force because the rest of the pool may be too little for two copies. */
 static void take_out_refused(struct fleet *f)
@@ -187,8 +201,10 @@ static void take_out_refused(struct fleet *f)
 		return;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED && !dev->incarnation &&
-		    !dev->leaving)
+		    !dev->leaving) {
+			note_refusal(f, dev->id);
 			propose_remove(f, PB__KIND__KIND_DEVICE, dev->id, true);
+		}
 }
 
 /* A device that is being removed adds no usable capacity. */

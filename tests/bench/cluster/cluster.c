@@ -47,13 +47,15 @@ struct model_disk *model_disk_of(struct model_cluster *c, uint64_t device)
 static void count_pgs(const struct ash_map_pool *pool, struct model_pgs *pgs)
 {
 	for (const struct ash_row *row = pool->rows; row < pool->rows + pool->pg_count; row++) {
-		unsigned in_sync = 0;
+		unsigned in_sync = 0, promotable = 0;
 
 		for (unsigned i = 0; i < row->replicas; i++) {
+			promotable += row->replica[i].returned == ASH_RETURN_PROMOTABLE;
 			in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
 			pgs->building += row->replica[i].state == ASH_REPLICA_BUILDING;
 		}
 		pgs->degraded += in_sync < pool->replicas;
+		pgs->exposed += in_sync + promotable < 2;
 		pgs->unserved += row->primary == ASH_NO_PRIMARY || row->handover != ASH_NO_PRIMARY;
 	}
 }

@@ -19,6 +19,7 @@
  *   series T count=1    Runs and marks, repeatedly.
  *   until CONDITION     Waits until it has held for=0s, within=10m. `within=0` is an assertion.
  *                       healthy, degraded, building, served: the PGs of all pools
+ *                       redundant: each has two replicas that are in sync or promotable
  *                       led: the MDMs have a leader
  *                       drained: guests that have ended or have a total have no I/O in flight
  *                       layered, merged, sealed, migrated, freed: each of volumes=all
@@ -251,13 +252,14 @@ static void mark(struct timeline *t, const char *label)
 	print_events(t);
 	if (prints)
 		printf("result=mark mark=%s at=%.2f seconds=%.2f disk_busy=%.2f compared_mib=%.1f "
-		       "sent_mib=%.1f degraded_pgs=%u most_degraded_pgs=%u\n",
+		       "sent_mib=%.1f degraded_pgs=%u most_degraded_pgs=%u exposed_pgs=%u\n",
 		       label, (double)(to.at_ns - t->begun_ns) / SIM_S, seconds,
 		       (double)(to.busy_ns - from.busy_ns) / SIM_S / seconds /
 			       (double)(t->c->shape.servers * t->c->shape.disks),
 		       mib_between(from.compared_blocks, to.compared_blocks),
 		       mib_between(from.sent_blocks, to.sent_blocks),
-		       model_count_pgs(t->c).degraded, t->most_degraded);
+		       model_count_pgs(t->c).degraded, t->most_degraded,
+		       model_count_pgs(t->c).exposed);
 	for (struct timeline_load *l = t->load; l < t->load + t->loads; l++) {
 		struct model_interval v = model_load_interval(l->load);
 
@@ -385,6 +387,8 @@ static bool holds(struct timeline *t, const char *condition)
 		return pgs.building;
 	if (!strcmp(condition, "served"))
 		return !pgs.unserved;
+	if (!strcmp(condition, "redundant"))
+		return !pgs.exposed;
 	if (!strcmp(condition, "led"))
 		return sim_mdm_leader(t->c->sim.mdm) >= 0;
 	if (!strcmp(condition, "drained"))

@@ -44,7 +44,7 @@ struct sds_redo_job {
 /* Each kind has its own limit, so that jobs that wait for the rebuild policy delay no others. */
 enum equalize_slot {
 	EQUALIZE_FOREGROUND, /* begun for an operation */
-	EQUALIZE_URGENT,     /* for the replica that will end its PG's dependence on one disk */
+	EQUALIZE_URGENT,     /* for any late replica of a PG that depends on one disk */
 	EQUALIZE_PACED,	     /* for any other catch-up or resync */
 };
 

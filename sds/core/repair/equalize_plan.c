@@ -8,13 +8,13 @@
 
 #define SKIPS_MAX 256U /* owed ranges that need no job, at a time */
 
-/* So that a slow disk does not take all of them, nor the catch-up those of a disk. */
+/* The kinds share nothing, so none waits for another. */
 static const struct {
-	unsigned per_device, total;
+	unsigned each, total; /* see has_room() */
 } slots[] = {
-	[EQUALIZE_FOREGROUND] = {16, EQUALIZERS_MAX},
+	[EQUALIZE_FOREGROUND] = {16, EQUALIZERS_MAX / 2},
 	[EQUALIZE_URGENT] = {4, EQUALIZERS_MAX / 4},
-	[EQUALIZE_PACED] = {4, EQUALIZERS_MAX / 2},
+	[EQUALIZE_PACED] = {4, EQUALIZERS_MAX / 4},
 };
 
 static const struct sds_chunk_use no_chunk;
@@ -40,43 +40,35 @@ static struct sds_equalizer *find_job(const struct sds_pg *pg, const struct sds_
 	return NULL;
 }
 
-static bool has_room(const struct sds_pg *pg, enum equalize_slot slot)
+/*
+ * An operation waits for all replicas, and a policy limits the primary's device, so those slots are
+ * counted for each such device, whatever the @target. But any one replica ends a PG's urgency, so
+ * urgent slots are counted for each pair of devices. A slow device is in many pairs, at either end,
+ * and therefore gets a slot only while it has fewer than are free.
+ */
+static bool has_room(const struct sds_pg *pg, uint64_t target, enum equalize_slot slot)
 {
 	const struct sds_equalizers *all = all_of(pg->s);
-	unsigned on_device = 0, of_kind = 0;
+	unsigned left = slots[slot].total, of_source = 0, of_target = 0, of_pair = 0;
 
 	for (unsigned i = 0; i < all->running; i++) {
-		bool counts = all->job[i]->slot == slot;
+		const struct sds_sync *y = &all->job[i]->sync;
 
-		of_kind += counts;
-		on_device += counts && all->job[i]->sync.dev == pg->dev;
+		if (all->job[i]->slot != slot)
+			continue;
+		left--;
+		of_source += y->dev == pg->dev;
+		of_target += y->device == target;
+		of_pair += y->dev == pg->dev && y->device == target;
 	}
-	return all->running < EQUALIZERS_MAX && on_device < slots[slot].per_device &&
-	       of_kind < slots[slot].total;
+	if (slot != EQUALIZE_URGENT)
+		return left && of_source < slots[slot].each;
+	return of_pair < slots[slot].each && of_source < left && of_target < left;
 }
 
-/*
- * Only one of a PG's late replicas is urgent, because the policy applies again as soon as one has
- * caught up.
- */
-static bool is_urgent(const struct sds_pg *pg, const struct sds_returned *r)
+static enum equalize_slot background_slot(const struct sds_pg *pg)
 {
-	const struct sds_returned *all = pg->returns.replica;
-
-	for (const struct sds_returned *other = all; other < all + RETURNED_MAX; other++) {
-		const struct ash_replica *in_row =
-			other->device ? returned_in_row(pg, other) : NULL;
-
-		if (in_row && in_row->returned == ASH_RETURN_CATCHING_UP &&
-		    (other->owed < r->owed || (other->owed == r->owed && other < r)))
-			return false;
-	}
-	return pg_is_urgent(pg);
-}
-
-static enum equalize_slot background_slot(const struct sds_pg *pg, const struct sds_returned *r)
-{
-	return is_urgent(pg, r) && has_room(pg, EQUALIZE_URGENT) ? EQUALIZE_URGENT : EQUALIZE_PACED;
+	return pg_is_urgent(pg) ? EQUALIZE_URGENT : EQUALIZE_PACED;
 }
 
 static struct sds_equalizer *start_job(struct sds_pg *pg, const struct sds_returned *r,
@@ -85,10 +77,10 @@ static struct sds_equalizer *start_job(struct sds_pg *pg, const struct sds_retur
 {
 	const struct ash_replica *replica = returned_in_row(pg, r);
 	struct sds_equalizers *all = all_of(pg->s);
-	enum equalize_slot slot = background ? background_slot(pg, r) : EQUALIZE_FOREGROUND;
+	enum equalize_slot slot = background ? background_slot(pg) : EQUALIZE_FOREGROUND;
 	struct sds_equalizer *job;
 
-	if (!has_room(pg, slot) || !pg_may(pg, PG_TO_BUILD) || !pg_knows_copies(pg) ||
+	if (!has_room(pg, r->device, slot) || !pg_may(pg, PG_TO_BUILD) || !pg_knows_copies(pg) ||
 	    !peer_of_replica(pg->s, replica))
 		return NULL;
 	if (!all->job[all->running]) {
@@ -167,7 +159,7 @@ static void wake_waiting(struct sds *s, unsigned count)
 	ash_list_each_safe(l, &all_of(s)->waiting) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, returns.waiting);
 
-		if (!has_room(pg, EQUALIZE_FOREGROUND))
+		if (!has_room(pg, 0, EQUALIZE_FOREGROUND))
 			continue;
 		ash_list_remove(l);
 		pg_touch(pg);
@@ -188,8 +180,9 @@ static void send_owed(struct sds_pg *pg, struct sds_returned *r)
 {
 	struct sds_chunk_use use;
 
-	for (unsigned i = 0; i < SKIPS_MAX && r->owed && has_room(pg, background_slot(pg, r)) &&
-			     returned_next_owed(pg, r, &use);
+	for (unsigned i = 0;
+	     i < SKIPS_MAX && r->owed && has_room(pg, r->device, background_slot(pg)) &&
+	     returned_next_owed(pg, r, &use);
 	     i++)
 		if (!needs_job(pg, r, use))
 			returned_note_equal(pg, r, &use);

@@ -152,7 +152,7 @@ struct sds_sync {
 	uint64_t retry_ns; /* after a failure */
 };
 
-#define EQUALIZERS_MAX 64U
+#define EQUALIZERS_MAX 128U
 
 struct sds_equalizers {
 	struct sds_equalizer *job[EQUALIZERS_MAX]; /* the running ones first; allocated on demand */

@@ -130,33 +130,49 @@ def test_status_is_not_ok_before_the_sdss_have_reported(make_cluster):
     assert c.status()["health"] == "ok"
 
 
-@pytest.mark.full
-def test_a_second_replica_returns_regardless_of_the_policy(make_cluster):
-    """At the policy's rate, catching up takes over eight minutes. No PG may wait for the third replica of another."""
-    s = Site(make_cluster, "--replicas", "3")
+def is_exposed(s):
+    return "(0 with one current replica only" not in reasons(s.c, "PG_DEGRADED")[0]["message"]
+
+
+def write_to_one_server(s):
+    """sds1 alone returns from an outage. At the policy's rate, catching up with it takes over eight minutes."""
     s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "dynamic", "--bandwidth", "128KiB/s",
              "--quiet-ms", "3600000")
-
-    def fill(volume):
-        s.succeeds("ashlar-load", "--volume", volume, "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1")
-
-    def pool():
-        return s.ashlar("pool", "show", "pool1")
-
-    def is_exposed():
-        return "(0 with one current replica only" not in reasons(s.c, "PG_DEGRADED")[0]["message"]
     s.c.volume("missed", "64MiB")
-    s.c.volume("busy", "32MiB")
     s.control("kill", "mdm")  # first, or it would drop the replicas of the SDS that dies before the others
     s.control("kill", "sds")
     s.control("start", "mdm", "sds1")
-    wait_until("the PGs to restart", 30, lambda: (p := pool())["last_replica_pgs"] == p["pgs"])
-    fill("missed")
-    assert is_exposed()
+    wait_until("the PGs to restart", 30,
+               lambda: (p := s.ashlar("pool", "show", "pool1"))["last_replica_pgs"] == p["pgs"])
+    s.succeeds("ashlar-load", "--volume", "missed", "--rw", "write", "--bs", "1m", "--fill", "--runtime", "1")
+    assert is_exposed(s)
+
+
+@pytest.mark.full
+def test_a_second_replica_returns_regardless_of_the_policy(make_cluster):
+    """No PG may wait for the third replica of another."""
+    s = Site(make_cluster, "--replicas", "3")
+    s.c.volume("busy", "32MiB")
+    write_to_one_server(s)
     load = Load(s.c, "busy", 3, qd="4")
     s.control("start", "sds2", "sds3")
-    wait_until("a second replica of every PG", 10, lambda: not is_exposed())
+    wait_until("a second replica of every PG", 10, lambda: not is_exposed(s))
     goes_on(load.proc, 3)
-    assert pool()["degraded_pgs"] - pool()["comparing_pgs"] > 16, "the third replica must follow the policy"
+    pool = s.ashlar("pool", "show", "pool1")
+    assert pool["degraded_pgs"] - pool["comparing_pgs"] > 16, "the third replica must follow the policy"
     load.end()
+    s.verify()
+
+
+@pytest.mark.full
+def test_a_second_replica_returns_regardless_of_a_slow_third(make_cluster):
+    """The slow disk returns first, and needs two minutes to catch up."""
+    s = Site(make_cluster, "--replicas", "3", "--breakable", "sds2")
+    write_to_one_server(s)
+    s.control("disk", "slow", "sds2")
+    s.control("start", "sds2")
+    wait_until("the slow disk to open", 120, lambda: s.ashlar("device", "show", "sds2-d1")["state"] == "up")
+    s.control("start", "sds3")
+    wait_until("a second replica of every PG", 10, lambda: not is_exposed(s))
+    s.control("disk", "well", "sds2")
     s.verify()

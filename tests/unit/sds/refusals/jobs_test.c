@@ -362,7 +362,8 @@ static void add_returned_third(struct pair *p, enum ash_return_state state)
 	next_row(p);
 }
 
-static void the_urgent_slots_are_kept_for_the_replica_that_lacks_less(void **state)
+/* The one that lacks less may have the slower disk. */
+static void the_catch_up_of_each_late_replica_is_urgent(void **state)
 {
 	struct pair *p = *state;
 	struct sds_chunk_use use;
@@ -372,8 +373,8 @@ static void the_urgent_slots_are_kept_for_the_replica_that_lacks_less(void **sta
 	use = p->x->pg.returns.entry[0].used;
 	returned_note_equal(&p->x->pg, returned_find(&p->x->pg, THIRD), &use);
 	start_catch_up(p);
-	assert_true(pg_is_urgent(&p->x->pg) && p->x->s.repair->equalizers.running);
-	assert_null(urgent_job(p));
+	assert_non_null(urgent_job(p));
+	assert_int_equal(urgent_job(p)->sync.device, OTHER);
 }
 
 /* The policy applies from then on, so the job would keep other PGs from their second replica. */
@@ -513,7 +514,7 @@ int main(void)
 		PAIR_TEST(an_equalizer_ends_when_its_pool_is_regrouped),
 		PAIR_TEST(an_equalizer_ends_if_its_layer_is_retired_during_the_listing),
 		PAIR_TEST(a_late_replica_is_dropped_once_the_table_of_ranges_has_overflowed),
-		PAIR_TEST(the_urgent_slots_are_kept_for_the_replica_that_lacks_less),
+		PAIR_TEST(the_catch_up_of_each_late_replica_is_urgent),
 		PAIR_TEST(a_catch_up_that_is_overtaken_gives_up_its_urgent_slot),
 		PAIR_TEST(an_equalizer_gives_way_while_a_witness_is_awaited),
 		PAIR_TEST(a_new_primary_whose_device_is_gone_leaves),

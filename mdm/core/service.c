@@ -229,6 +229,7 @@ void mdm_session_free(struct mdm_session *s)
 	if (s->paths)
 		ash_pb_free(s->paths);
 	ash_pb_free(s->machine);
+	ash_htab_done(&s->own_epochs);
 	free(s);
 }
 

@@ -207,6 +207,10 @@ static void run(struct mdm_session **sessions, const uint8_t *data, size_t size)
 	settle();
 }
 
+static void keep_session(struct mdm_port *port, struct mdm_session *s)
+{
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct ash_timers timers;
@@ -221,7 +225,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 				.look_up = look_up,
 				.certify = certify,
 				.propose = propose,
-				.reply = reply};
+				.reply = reply,
+				.close = keep_session};
 	struct mdm_session *sessions[ASH_ID_KINDS];
 	Pb__System sys = PB__SYSTEM__INIT;
 	struct mdm_service *svc;

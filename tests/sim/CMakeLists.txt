@@ -174,6 +174,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
       deleted_thick_snapshot_counts_as_free
       writes_wait_for_a_paused_merge
       writes_fail_behind_a_blocked_merge
+      dead_client_opens_after_its_successor
       clones_boot_in_the_real_cluster
       power_fails_at_every_step_of_an_open
       last_replica_fails_before_its_takeover)

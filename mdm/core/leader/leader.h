@@ -74,6 +74,11 @@ struct mdm_session {
 	unsigned dissents; /* registrations that were refused for a recorded dissent */
 	bool is_known_clone;
 	bool records_stalls;
+	/* late_opens.c */
+	uint64_t hello_version;	    /* of the map at HELLO */
+	uint64_t hello_opens;	    /* mdm_service.opens at HELLO */
+	struct ash_htab own_epochs; /* a set: those of its opens, some of them replaced since */
+	size_t own_epochs_kept;	    /* when the replaced ones were last forgotten */
 	/* Not NULL: the leader's own session, which has no connection; see svc_operation.c. */
 	void (*deliver)(struct mdm_session *s, const Pb__Reply *reply);
 };
@@ -382,7 +387,9 @@ struct svc_call {
 	Pb__Command *cmd;   /* owned; may be NULL */
 	Pb__Command *terms; /* owned; may be NULL. Has only preconditions, parts and step. */
 	uint64_t volume, epoch, fence;
-	uint64_t idle_pool; /* that is being emptied for a removal */
+	uint64_t opens_mapping; /* its id; 0 unless the call opens or renews */
+	uint64_t open_number;	/* mdm_service.opens with this one */
+	uint64_t idle_pool;	/* that is being emptied for a removal */
 	bool read_only, renews;
 	bool lacked_guid;   /* an enrolment that has its GUID from the token */
 	uint64_t *wait_sds; /* owned */
@@ -416,6 +423,7 @@ struct mdm_service {
 	struct mdm_restoration *restoration; /* not NULL: the state is an imported backup */
 	struct ash_list sessions, proposals, calls;
 	uint32_t flying; /* proposals */
+	uint64_t opens;	 /* proposed so far, with renewals */
 	struct proposer proposer[PROPOSERS];
 	struct ash_timer push_timer, tick_timer;
 	struct svc_push_queue push_queue[SVC_PUSH_QUEUES];

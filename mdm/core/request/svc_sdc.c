@@ -4,10 +4,12 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "common/base/uuid.h"
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/locate.h"
 #include "mdm/core/request/hooks.h"
+#include "mdm/core/request/late_opens.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/hooks.h"
@@ -252,6 +254,8 @@ static void on_opened(struct mdm_service *svc, void *arg, int result, const stru
 	if (!svc_call_passed(call, result, res))
 		return;
 	call->epoch = res->epoch;
+	if (call->session)
+		late_opens_note_own(call->session, res->epoch);
 	wait_for_servers(call);
 }
 
@@ -275,6 +279,20 @@ static void confirm_sharing(struct mdm_session *s, uint64_t id, const Pb__OpenVo
 		svc_call_propose(svc_call_new(s, id), &cmd, svc_call_done);
 }
 
+/* Every release reconnects and repeats the open. */
+static void refuse_overtaken(struct mdm_session *s, uint64_t id, const Pb__Volume *vol)
+{
+	struct ash_error err = ash_error_make(
+		ASH_E_STALE, "volume \"%s\" was opened on another connection of this client",
+		vol->name);
+
+	ASH_COVER("open_is_overtaken");
+	svc_trace(s->svc, ASH_LOG_NOTICE, "event=open_overtaken volume=%s sdc=%s", vol->name,
+		  mdm_name(s->svc->st, PB__KIND__KIND_SDC, s->sdc));
+	svc_reply_error(s, id, &err);
+	s->svc->port->close(s->svc->port, s);
+}
+
 void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r)
 {
 	struct mdm_service *svc = s->svc;
@@ -283,6 +301,7 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 	Pb__CmdOpen c = PB__CMD_OPEN__INIT;
 	struct ash_error err = ash_error_ok();
 	struct locate_result found;
+	const Pb__Mapping *m;
 	struct svc_call *call;
 
 	if (s->role != SVC_SDC || !s->sdc || (r->sdc && r->sdc != s->sdc))
@@ -316,13 +335,19 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 		svc_reply_error(s, id, &err);
 		return;
 	}
+	m = mdm_find_mapping(svc->st, vol->id, s->sdc);
+	if (late_opens_is_overtaken(s, m)) {
+		refuse_overtaken(s, id, vol);
+		return;
+	}
 	if (mdm_gate_enabled(svc->st, ASH_GATE_LOCALITY)) {
-		locate_client(s, mdm_find_mapping(svc->st, vol->id, s->sdc)->location, &found);
+		locate_client(s, m->location, &found);
 		c.location = &found.location;
 	}
 	call = svc_call_new(s, id);
 	call->volume = vol->id;
 	call->read_only = r->read_only;
 	call->renews = r->renews != 0;
+	late_opens_note_proposal(call, m);
 	svc_call_propose(call, &cmd, on_opened);
 }

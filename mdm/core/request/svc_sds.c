@@ -12,6 +12,7 @@
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/shutdown.h"
+#include "mdm/core/request/late_opens.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/hooks.h"
 #include "mdm/core/state/packed_map.h"
@@ -63,6 +64,8 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r)
 		svc_reply_error(s, id, &err);
 		return;
 	}
+	if (s->role == SVC_NOBODY)
+		late_opens_note_hello(s);
 	s->role = role_of(r->role);
 	if (r->uuid.len == 16)
 		memcpy(s->uuid, r->uuid.data, 16);

@@ -19,7 +19,8 @@ const struct regression *regression_at(unsigned index)
 	static const struct regression *const tables[] = {
 		regressions_of_mirrors,	      regressions_of_sealing,	regressions_of_migration,
 		regressions_under_load,	      regressions_of_pauses,	regressions_of_descent,
-		regressions_of_write_minimum, regressions_of_retention, regressions_of_sweeps};
+		regressions_of_write_minimum, regressions_of_retention, regressions_of_sweeps,
+		regressions_of_opens};
 
 	for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++)
 		for (const struct regression *r = tables[i]; r->name; r++)

@@ -38,7 +38,7 @@ struct regression {
 extern const struct regression regressions_of_mirrors[], regressions_of_sealing[],
 	regressions_of_migration[], regressions_under_load[], regressions_of_pauses[],
 	regressions_of_descent[], regressions_of_write_minimum[], regressions_of_retention[],
-	regressions_of_sweeps[];
+	regressions_of_sweeps[], regressions_of_opens[];
 
 /* NULL beyond the last, or for an unknown name. */
 const struct regression *regression_at(unsigned index);

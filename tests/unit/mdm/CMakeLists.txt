@@ -9,6 +9,7 @@ ashlar_unit_test(test_mdm_service SOURCES test_service.c desk.c cmd.c LIBS ashla
 ashlar_unit_test(test_mdm_roll_call SOURCES test_roll_call.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_terms SOURCES test_terms.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_clients SOURCES test_clients.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_late_opens SOURCES test_late_opens.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_garbage SOURCES test_garbage.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_invariants SOURCES test_invariants.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_returned SOURCES test_returned.c cmd.c LIBS ashlar_mdm_core)

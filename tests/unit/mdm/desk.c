@@ -87,6 +87,13 @@ static void port_push(struct mdm_port *port, struct mdm_session *s, const Pb__Pu
 	c->map = ash_pb_clone(push->map);
 }
 
+static void port_close(struct mdm_port *port, struct mdm_session *s)
+{
+	struct desk_client *c = mdm_session_shell(s);
+
+	c->closed = true;
+}
+
 static void port_transfer(struct mdm_port *port, uint64_t to, mdm_port_done done, void *arg)
 {
 	struct ash_error ok = ash_error_ok();
@@ -110,6 +117,7 @@ void desk_open(struct desk *d)
 				    .propose = port_propose,
 				    .reply = port_reply,
 				    .push = port_push,
+				    .close = port_close,
 				    .transfer = port_transfer};
 	d->svc = mdm_service_new(&d->port, d->c.st, 1, false);
 	mdm_service_role(d->svc, true, "127.0.0.1:6611");

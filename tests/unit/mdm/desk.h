@@ -23,6 +23,7 @@ struct desk_client {
 	Pb__Reply *reply; /* the newest; owned */
 	Pb__Map *map;	  /* newest map pushed; owned */
 	unsigned replies, pushes;
+	bool closed; /* by the MDM; the session lasts until desk_hang_up() */
 };
 
 struct desk {

@@ -382,11 +382,13 @@ struct sdc_vol *sdc_resume(struct sdc *sdc, uint64_t volume, uint64_t epoch)
 {
 	const struct ash_map_volume *v = ash_map_volume(sdc->map, volume);
 	const struct ash_map_mapping *m = ash_map_mapping(sdc->map, v->node, sdc->id);
-
 	/* Whoever had it may have ended before he heard of its new epoch. */
-	if (m && m->renewed == epoch)
-		epoch = m->epoch;
-	return vol_opened(sdc, v, v->size, epoch, false, m && m->read_only);
+	uint64_t current = m && m->renewed == epoch ? m->epoch : epoch;
+	struct sdc_vol *vol = vol_opened(sdc, v, v->size, current, false, m && m->read_only);
+
+	if (vol)
+		vol->resumed_epoch = epoch;
+	return vol;
 }
 
 /* The volume can be used once the map at hand knows where it lies. */

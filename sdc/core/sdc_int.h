@@ -236,6 +236,7 @@ struct sdc_vol {
 	bool read_only, asked_read_only, mapped_read_only, shared, needs_flush;
 	bool sharing_held; /* see sdc_vol_hold_sharing() */
 	uint64_t mapping_version;
+	uint64_t resumed_epoch;	   /* that sdc_resume() was given; else 0 */
 	uint64_t write_back_at;	   /* older maps cannot tell that no flush is needed */
 	struct ash_map_pool *pool; /* stable; NULL when the map has lost it */
 	uint64_t first_pg;

@@ -73,6 +73,9 @@ void sdc_vol_refresh(struct sdc_vol *vol)
 				    "the volume is not mapped to this SDC any more");
 			return;
 		}
+		/* The former process's renewal of this open has reached the MDM late. */
+		if (vol->resumed_epoch && m->renewed == vol->resumed_epoch && !vol->renewing)
+			vol->epoch = m->epoch;
 		if (m->epoch > vol->epoch && !vol->renewing) {
 			sdc_vol_die(vol, -ESHUTDOWN,
 				    "a newer open of this SDC has taken the volume");

@@ -242,6 +242,28 @@ static void test_a_device_whose_epoch_was_being_renewed_goes_on(void **state)
 	assert_int_equal(made, 0);
 }
 
+/* The renewal of the agent before and its retry reach the MDM only now. */
+static void test_a_device_follows_the_late_renewals_of_a_dead_agent(void **state)
+{
+	test_a_device_goes_on_under_a_new_agent(state);
+	f.renewed = f.epoch;
+	for (unsigned retry = 0; retry < 2; retry++) {
+		fake_commit(&f, true);
+		f.epoch = f.version;
+		run(FAKE_SEC);
+		assert_false(dev.flags & ASH_CTL_VOL_DEAD);
+		assert_int_equal(dev.epoch, f.epoch);
+	}
+	assert_int_equal(f.opens, 0);
+	/* Another process opens the volume, and renews that open. */
+	fake_commit(&f, false);
+	f.renewed = f.version;
+	fake_commit(&f, true);
+	f.epoch = f.version;
+	run(FAKE_SEC);
+	assert_true(dev.flags & ASH_CTL_VOL_DEAD);
+}
+
 /* Its old device goes when nobody has it open any more; only then the module takes the number. */
 static void test_an_sdc_that_was_added_again_gets_its_devices_back(void **state)
 {
@@ -380,6 +402,8 @@ int main(void)
 			test_a_device_whose_volume_was_mapped_anew_is_given_up, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_device_whose_epoch_was_being_renewed_goes_on,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			test_a_device_follows_the_late_renewals_of_a_dead_agent, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			test_an_sdc_that_was_added_again_gets_its_devices_back, setup, teardown),
 		cmocka_unit_test_setup_teardown(

@@ -217,6 +217,9 @@ void ask_flush_regroup(struct ask_dev *dev, u32 old_count, bool moved)
 	f->ours_count = 0;
 	f->chunks = 0;
 	ask_flush_set(dev, &dev->told);
+	/* A small volume has no chunk in some parts of a split PG, and nothing to lose there. */
+	bitmap_and(f->dirty, f->dirty, f->ours, dev->pool->pg_count);
+	bitmap_and(f->flushing, f->flushing, f->ours, dev->pool->pg_count);
 	f->served = false;
 	reach_all(f);
 	f->reach.whole = true; /* the round in flight, too */

@@ -7,6 +7,7 @@
 #define POLL_NS (50 * SIM_MS)
 #define CHUNKS (KM_CHUNKS / 2) /* of the volume */
 #define CHUNK_A 0
+#define EMPTY_GROUP 0 /* the volume has PGs 2 to 7 */
 
 /*
  * @actions, one after the other:
@@ -17,6 +18,9 @@
  *   s, e  the mapping becomes shared; exclusive; S: both, before the agent looks
  *   r     the volume is routed by another table
  *   p     the PGs are merged in pairs, and split again
+ *   q     they are merged into two, and split again
+ *   l     a PG without a chunk of the volume loses its caches; L: that of chunk a, so the flush
+ * fails
  *   -     the agent has no exclusive mapping to report, like one of an older release
  * @asked: each of these flushes once: the primary of chunk a or b, a's former one (o), or all (*).
  */
@@ -62,12 +66,15 @@ static const struct commit {
 	{"paf", "*", 0},
 	{"-af", "*", 0},
 	{"af", "*", 0},
+	/* Both PGs are parts of the one that was written. */
+	{"aaqlf", "*", 0},
+	{"aaqLf", "*", 0},
 };
 
 static const struct commit *commit = commits;
 static const char *action;
 static unsigned chunk_b, former_primary;
-static uint64_t fua_before;
+static uint64_t fua_before, failed_before;
 
 static unsigned group_of(unsigned chunk)
 {
@@ -111,15 +118,22 @@ static void merge_and_split(void)
 {
 	struct ask_flush *f = &km_dev[0]->flush;
 
-	set_bit(5, f->dirty);
+	set_bit(7, f->dirty);
 	set_bit(6, f->flushing);
 	regroup(KM_GROUPS / 2);
-	if (*f->dirty != 1U << 1 || *f->flushing != 1U << 2)
+	if (*f->dirty != 1U << 3 || *f->flushing != 1U << 2)
 		sim_fail(&km_world, "commits", "the written PGs do not follow a merge");
 	regroup(KM_GROUPS);
-	if (*f->dirty != (1U << 1 | 1U << 5) || *f->flushing != (1U << 2 | 1U << 6))
+	if (*f->dirty != (1U << 3 | 1U << 7) || *f->flushing != (1U << 2 | 1U << 6))
 		sim_fail(&km_world, "commits", "the written PGs do not follow a split");
 	*f->flushing = 0;
+}
+
+static void lose_caches(unsigned group)
+{
+	km_count.caches_lost++;
+	km_store_lose(group, 0);
+	km_map_cold(group);
 }
 
 static void change_map(char what)
@@ -133,6 +147,11 @@ static void change_map(char what)
 		ask_flush_regroup(km_dev[0], KM_GROUPS, true);
 	} else if (what == 'p') {
 		merge_and_split();
+	} else if (what == 'q') {
+		regroup(2);
+		regroup(KM_GROUPS);
+	} else if (what == 'l' || what == 'L') {
+		lose_caches(what == 'l' ? EMPTY_GROUP : group_of(CHUNK_A));
 	} else if (what == '-') {
 		km_plan.exclusive = false;
 	} else if (what == 'S') {
@@ -170,6 +189,7 @@ static bool is_asked(unsigned sds)
 static void check(void)
 {
 	uint64_t fua = ask_volume_counters(km_dev[0]).fua_writes - fua_before;
+	uint64_t failed = km_count.flushes_failed - failed_before;
 	unsigned asked = 0;
 
 	for (unsigned i = 1; i <= KM_SERVERS; i++) {
@@ -182,7 +202,11 @@ static void check(void)
 	if (fua != commit->fua_writes || (*commit->asked == '*' && asked <= 2))
 		sim_fail(&km_world, "commits", "commit %td (%s): %llu FUA writes, %u flushes",
 			 commit - commits, commit->actions, (unsigned long long)fua, asked);
+	if (failed != (strpbrk(commit->actions, "FL") != NULL))
+		sim_fail(&km_world, "commits", "commit %td (%s): %llu flushes failed",
+			 commit - commits, commit->actions, (unsigned long long)failed);
 	fua_before += fua;
+	failed_before += failed;
 }
 
 static void next(struct sim_event *event)

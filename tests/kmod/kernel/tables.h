@@ -44,6 +44,13 @@ static inline void bitmap_or(unsigned long *to, const unsigned long *a, const un
 		to[i] = a[i] | b[i];
 }
 
+static inline void bitmap_and(unsigned long *to, const unsigned long *a, const unsigned long *b,
+			      u32 bits)
+{
+	for (u32 i = 0; i < BITS_TO_LONGS(bits); i++)
+		to[i] = a[i] & b[i];
+}
+
 static inline void bitmap_zero(unsigned long *map, u32 bits)
 {
 	memset(map, 0, BITS_TO_LONGS(bits) * sizeof(*map));

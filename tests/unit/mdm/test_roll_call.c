@@ -9,7 +9,6 @@ static struct desk_client *cli;
 
 static int set_up(void **state)
 {
-	desk_open(&desk);
 	desk_cluster(&desk, SERVERS);
 	cli = desk_client(&desk, "cli", 900, 901);
 	for (unsigned i = 0; i < SERVERS; i++)

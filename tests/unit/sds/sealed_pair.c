@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/clean.h"
 #include "common/base/crc.h"
 #include "common/base/gate.h"
 #include "sds/core/op/flush_pool.h"
@@ -461,14 +462,27 @@ static void stop_side(struct side *x)
 	side_free(x);
 }
 
+/* Its operations hold buffers, so it cannot be freed. A pointer tells LeakSanitizer so. */
+static void abandon(struct side *x)
+{
+	static struct side **abandoned;
+	static size_t count;
+
+	abandoned = ash_xrealloc(abandoned, (count + 1) * sizeof(*abandoned));
+	abandoned[count++] = x;
+}
+
 int pair_teardown(void **state)
 {
 	struct pair *p = *state;
 
 	if (p->task.s)
 		op_seal_close(&p->task);
-	/* A failed test may have left buffers out. */
-	if (!p->x->s.ops_in_flight && !p->y->s.ops_in_flight) {
+	/* A test may end, or fail, in the middle of a job. */
+	if (p->x->s.ops_in_flight || p->y->s.ops_in_flight) {
+		abandon(p->x);
+		abandon(p->y);
+	} else {
 		stop_side(p->x);
 		stop_side(p->y);
 	}

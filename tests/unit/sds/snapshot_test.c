@@ -115,9 +115,15 @@ static struct side *start(struct wire *wire)
 
 static void stop(struct side *x)
 {
+	struct sds_pool *pool;
+
+	for (size_t at = 0; (pool = ash_htab_next(&x->s.pool_by_id, &at, NULL));)
+		if (pool != &x->pool)
+			pg_pool_free(&x->s, pool);
 	merge_free_all(&x->s);
 	cut_free_all(&x->s);
 	ash_iostat_done(&x->s.iostat.deltas);
+	snapshots_destroy(&x->s);
 	side_free(x);
 }
 

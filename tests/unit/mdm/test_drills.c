@@ -241,6 +241,43 @@ static void the_fault_ends_before_a_rebuild_that_no_longer_fits(void **state)
 	}
 }
 
+/* The device has more replicas than fit at their full share, or still obeys a smaller share. */
+static void room_that_a_device_already_lacks_is_not_deducted_again(void **state)
+{
+	Pb__DeviceStats *stats = &desk_servers[1].stats;
+
+	fill(20);
+	begin_outage(fault_set_spec());
+	stats->kept = stats->free - (200 << 20);
+	pass(2000);
+	assert_true(w.token[0]);
+	stats->kept = stats->free - (15 << 20);
+	pass(800);
+	assert_says(newest()->abort_reason, "nearly full");
+}
+
+static void nor_does_it_refuse_the_drill(void **state)
+{
+	Pb__DeviceStats *stats = &desk_servers[1].stats;
+
+	fill(20);
+	stats->kept = stats->free - (200 << 20);
+	pass(2000);
+	begin_outage(fault_set_spec());
+}
+
+static void the_fullest_device_decides_whether_the_rebuild_fits(void **state)
+{
+	Pb__DeviceStats *stats = &desk_servers[1].stats;
+
+	fill(20);
+	begin_outage(fault_set_spec());
+	stats->used += 550 << 20;
+	stats->free -= 550 << 20;
+	pass(2000);
+	assert_says(newest()->abort_reason, "nearly full");
+}
+
 static void writes_wait_until_the_target_is_back(void **state)
 {
 	assert_false(is_lent());
@@ -656,6 +693,9 @@ int main(void)
 		TEST(no_fault_follows_a_plan_that_has_become_untrue),
 		TEST(a_device_drill_has_no_grace_period_to_rely_on),
 		TEST(the_fault_ends_before_the_pool_is_full),
+		TEST(room_that_a_device_already_lacks_is_not_deducted_again),
+		TEST(nor_does_it_refuse_the_drill),
+		TEST(the_fullest_device_decides_whether_the_rebuild_fits),
 		TEST(writes_wait_until_the_target_is_back),
 		TEST(a_write_that_waits_ends_the_fault),
 		TEST(a_write_that_waits_in_another_pool_ends_the_fault),

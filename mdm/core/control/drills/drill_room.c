@@ -14,6 +14,7 @@
 #include "mdm/core/control/drills/drill_predict.h"
 #include "mdm/core/control/drills/drills.h"
 #include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/ledger/pg_usage.h"
 #include "mdm/core/control/loss_health.h"
 #include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sites.h"
@@ -73,6 +74,40 @@ static uint64_t open_bytes(struct mdm_service *svc, const Pb__Pool *pool,
 	return free - MIN(free, known->stats.kept);
 }
 
+/* Its replicas' part of the pool's free space, less what they hold above the average. */
+static uint64_t estimate_share_room(struct mdm_service *svc, const Pb__Pool *pool,
+				    const struct ledger_account *a, const struct svc_dev *known)
+{
+	const Pb__DeviceStats *stats = &known->stats;
+	uint64_t replicas = known->ledger.pgs[ASH_REPLICA_IN_SYNC];
+	uint64_t free = a->limits.capacity - MIN(a->limits.capacity, ledger_lasting(a));
+	uint64_t held = svc_mirrored_bytes(stats), room = free / pool->pg_count * replicas;
+	struct ash_usage all = pg_usage_of(svc, pool);
+	uint64_t expected = ash_usage_mirrored_bytes(&all) / pool->pg_count * replicas +
+			    stats->arrived_bytes + stats->stray_bytes;
+
+	return room - MIN(room, held - MIN(held, expected));
+}
+
+/*
+ * What a device lacks to keep @margin_bytes open to thin volumes once its limit per replica has
+ * fallen by @drop_bytes. Its report does not say which limit left it that room: that of its disk,
+ * or a share that may have fallen already. So the report is only the least that its share leaves.
+ */
+static uint64_t lacking_bytes(struct mdm_service *svc, const Pb__Pool *pool,
+			      const struct ledger_account *a, const struct svc_dev *known,
+			      uint64_t drop_bytes, uint64_t margin_bytes)
+{
+	uint64_t open = open_bytes(svc, pool, known);
+	uint64_t needed = margin_bytes + drop_bytes * known->ledger.pgs[ASH_REPLICA_IN_SYNC];
+	uint64_t in_share;
+
+	if (open >= needed)
+		return 0;
+	in_share = MAX(open, estimate_share_room(svc, pool, a, known));
+	return MAX(margin_bytes - MIN(margin_bytes, open), needed - MIN(needed, in_share));
+}
+
 /* ---------------------------------------------------------------- before the fault */
 
 /* A hung device fails, and a failed one has no grace period. */
@@ -108,19 +143,18 @@ static uint64_t missing_for_partial_rebuild(struct mdm_service *svc, const Pb__D
 }
 
 /*
- * What @dev lacks to stay open to thin volumes if its limit per replica goes from @now_bytes to
- * @then_bytes. Data is spread evenly, so the result is scaled to what the pool would have to free.
+ * What @dev lacks to stay open to thin volumes if its limit per replica falls to @then_bytes. Data
+ * is spread evenly, so the result is scaled to what the pool would have to free.
  */
 static uint64_t shortage_of(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev,
-			    uint64_t now_bytes, uint64_t then_bytes, uint64_t moving_bytes)
+			    const struct ledger_account *a, uint64_t then_bytes,
+			    uint64_t moving_bytes)
 {
 	const struct svc_dev *known = svc_dev(svc, dev->id);
-	uint64_t replicas = known->ledger.pgs[ASH_REPLICA_IN_SYNC];
-	uint64_t needed = replicas * (now_bytes - then_bytes) + moving_bytes +
-			  dev->capacity / 100 * START_PCT;
+	uint64_t lacking = lacking_bytes(svc, pool, a, known, a->limits.pg_bytes - then_bytes,
+					 moving_bytes + dev->capacity / 100 * START_PCT);
 
-	return howmany(needed - MIN(needed, open_bytes(svc, pool, known)), MAX(replicas, 1)) *
-	       pool->pg_count;
+	return howmany(lacking, MAX(known->ledger.pgs[ASH_REPLICA_IN_SYNC], 1)) * pool->pg_count;
 }
 
 /* The largest shortage of a remaining device. */
@@ -136,8 +170,7 @@ static uint64_t device_shortage(struct mdm_service *svc, const Pb__Drill *d, con
 			MIN(pg_bytes, capacity_without(svc->st, d, pool).writable / pool->pg_count);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && !mdm_drill_hits(d, dev))
-			most = MAX(most, shortage_of(svc, pool, dev, a->limits.pg_bytes, pg_bytes,
-						     moving_bytes));
+			most = MAX(most, shortage_of(svc, pool, dev, a, pg_bytes, moving_bytes));
 	return most;
 }
 
@@ -246,20 +279,18 @@ static uint64_t capacity_in_rebuild(const struct mdm_state *st, const Pb__Drill 
 /* The limits per replica drop in one step when the grace period ends, so look beyond that. */
 static bool is_filling(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool)
 {
-	const struct ledger_limits l = ledger_limits(svc, pool, NULL);
-	uint64_t then_bytes = l.lost_replicas
+	const struct ledger_account a = ledger_account(svc, pool);
+	uint64_t then_bytes = a.limits.lost_replicas
 				      ? UINT64_MAX
 				      : capacity_in_rebuild(svc->st, d, pool) / pool->pg_count;
+	uint64_t drop = a.limits.pg_bytes - MIN(a.limits.pg_bytes, then_bytes);
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *known = svc_dev(svc, dev->id);
-		const struct ledger_device *e = &known->ledger;
-		uint64_t drop = l.pg_bytes - MIN(l.pg_bytes, then_bytes);
 		bool takes_writes = dev->rehearsed || !mdm_drill_hits(d, dev);
 
 		if (dev->pool == pool->id && known->reported && takes_writes &&
-		    open_bytes(svc, pool, known) <
-			    drop * e->pgs[ASH_REPLICA_IN_SYNC] + dev->capacity / 100 * STOP_PCT)
+		    lacking_bytes(svc, pool, &a, known, drop, dev->capacity / 100 * STOP_PCT))
 			return true;
 	}
 	return false;

@@ -15,48 +15,74 @@
 
 #define OUTCOME(name) PB__FAILURE_OUTCOME__OUTCOME_##name
 
-static void predict_loss(struct sim_cluster *c, const Pb__Drill *d, struct outlook_watch *o)
+static struct what_if ask_what_if(const struct mdm_state *st, const Pb__DrillSpec *spec,
+				  const Pb__QueryReply *status)
 {
-	Pb__QueryReply *status = claims_status(c);
+	Pb__Map *map = mdm_map_for(st, MDM_FOR_ADMIN, 0, 0);
+	struct what_if w = {.version = map->version};
 	Pb__Prediction **list = NULL;
-	Pb__Map *map;
 
-	if (!status)
-		return;
-	map = mdm_map_for(sim_mdm_state(c->mdm), MDM_FOR_ADMIN, 0, 0);
-	o->version = map->version;
 	predict_survey(&(struct predict_cluster){.map = map, .status = status}, &list);
 	for (Pb__Prediction **p = list; p && *p; p++)
-		for (size_t i = 0; (*p)->target == drill_loss(d->spec).id && i < (*p)->n_pools;
-		     i++) {
-			o->predicted = true;
-			o->what_if = MAX(o->what_if, (*p)->pools[i]->outcome);
-			o->what_if_last_replica |= (*p)->pools[i]->last_replica_pgs > 0;
+		for (size_t i = 0; (*p)->target == drill_loss(spec).id && i < (*p)->n_pools; i++) {
+			w.target = (*p)->target;
+			w.outcome = MAX(w.outcome, (*p)->pools[i]->outcome);
+			w.last_replica |= (*p)->pools[i]->last_replica_pgs > 0;
 		}
 	for (size_t i = 0; i < map->n_pools; i++)
-		o->seals |= ash_pool_sealing(map->pools[i]).in_use;
+		w.seals |= ash_pool_sealing(map->pools[i]).in_use;
 	predict_survey_free(list);
 	ash_pb_free(map);
-	ash_pb_free(status);
+	return w;
 }
 
-/* What-if describes the present placement, which a rebalance may change until the fault. */
-static void follow_rebalance(struct sim_cluster *c, const Pb__Drill *d, struct outlook_watch *o)
+static struct what_if predict_loss(struct sim_cluster *c, const Pb__DrillSpec *spec)
 {
-	struct outlook_watch now = {0};
+	Pb__QueryReply *status = claims_status(c);
+	struct what_if w = {0};
 
-	predict_loss(c, d, &now);
-	if (!now.predicted)
-		return;
-	o->what_if_last_replica = now.what_if_last_replica;
-	o->version = now.version;
+	if (status)
+		w = ask_what_if(sim_mdm_state(c->mdm), spec, status);
+	ash_pb_free(status);
+	return w;
 }
 
-static void look_at_data(struct sim_cluster *c, struct outlook_watch *o)
+/* Of the PGs that may hold data. */
+struct target_pgs {
+	bool in_sync;	   /* one still counts on the target */
+	bool last_replica; /* one has lost the target's replica, and has only one other */
+};
+
+static struct target_pgs look_at_target(struct sim_cluster *c, const Pb__Drill *d)
+{
+	struct target_pgs t = {0};
+
+	SIM_EACH_GROUP(c, g) {
+		const struct ash_map_pool *table = ash_map_pool(c->map, sim_pool_of_group(c, g));
+		const struct ash_row *row = sim_row(c, g);
+
+		if (!table || !(table->had_volume || table->vtree))
+			continue;
+		for (const struct ash_replica *r = row->replica; r < row->replica + row->replicas;
+		     r++) {
+			const Pb__Device *dev = mdm_device(sim_mdm_state(c->mdm), r->device);
+
+			if (!dev || !mdm_drill_hits(d, dev))
+				continue;
+			t.in_sync |= r->state == ASH_REPLICA_IN_SYNC;
+			t.last_replica |=
+				r->state == ASH_REPLICA_ABSENT && pieces_of_row(c, row).count == 1;
+		}
+	}
+	return t;
+}
+
+static void look_at_data(struct sim_cluster *c, const Pb__Drill *d, struct outlook_watch *o)
 {
 	struct exposure e = exposure_of(c);
 
 	o->exposed = true;
+	o->fully_exposed = !look_at_target(c, d).in_sync;
 	for (unsigned i = 0; i < c->shape.pools; i++) {
 		o->lost_redundancy |= !e.replicas[i].of[SCOPE_SERVER];
 		o->lost_shard_margin |= !e.shards[i].of[SCOPE_SERVER];
@@ -135,12 +161,12 @@ static const char *compare_predictions(struct sim_cluster *c, const struct outlo
 	/* A newer row may be a move since the plan; compare_with_run() then objects to a fault. */
 	if (!d->last_copy && since <= o->before_plan)
 		return "its plan promises redundancy, but a PG would have one replica";
-	if (!d->last_copy && o->what_if_last_replica && since == UINT64_MAX)
+	if (!d->last_copy && o->what_if.last_replica && since == UINT64_MAX)
 		return "its plan promises redundancy, and what-if does not";
-	if (o->what_if != OUTCOME(REBUILDS) && d->rebuildable)
+	if (o->what_if.outcome != OUTCOME(REBUILDS) && d->rebuildable)
 		return "its plan promises a rebuild, and what-if does not";
 	/* A plan also heeds the codes of chunks that are yet to be sealed. */
-	if (o->what_if == OUTCOME(REBUILDS) && !d->rebuildable && !o->seals)
+	if (o->what_if.outcome == OUTCOME(REBUILDS) && !d->rebuildable && !o->what_if.seals)
 		return "what-if promises a rebuild, and its plan does not";
 	return NULL;
 }
@@ -163,14 +189,13 @@ static const char *compare_with_run(struct sim_cluster *c, const struct outlook_
 		return "its plan promised redundancy, but a PG had one replica";
 	if (!d->last_copy && o->lost_shard_margin && !drills_may_meet_damage(c))
 		return "its plan promised redundancy, but a chunk had no shard to spare";
-	if (!o->predicted || o->changed)
+	if (!o->what_if.target || o->changed)
 		return NULL;
-	if (o->exposed && (o->what_if_last_replica ? !o->lost_redundancy && !o->had_last_replica
-						   : o->lost_redundancy))
+	if (o->miscounted || (o->lost_redundancy && !o->what_if.last_replica))
 		return "what-if was wrong about PGs with one replica";
-	if (o->what_if == OUTCOME(TOO_FEW_UNITS) && rebuilt && !o->drains)
+	if (o->what_if.outcome == OUTCOME(TOO_FEW_UNITS) && rebuilt && !o->drains)
 		return "what-if saw too few fault units, but its rebuild completed";
-	if (o->what_if == OUTCOME(REBUILDS) && drills_was_blocked(sim_mdm_state(c->mdm), d))
+	if (o->what_if.outcome == OUTCOME(REBUILDS) && drills_was_blocked(sim_mdm_state(c->mdm), d))
 		return "what-if promised a rebuild, but it was blocked";
 	return NULL;
 }
@@ -190,56 +215,77 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 	if (!d)
 		return;
 	if (d->spec->rehearsal) { /* what-if describes a real loss */
-		*o = (struct outlook_watch){.drill = d->id, .before_plan = mdm_state_version(st)};
+		*o = (struct outlook_watch){
+			.c = c, .drill = d->id, .before_plan = mdm_state_version(st)};
 		return;
 	}
 	if (d->id != o->drill) {
-		*o = (struct outlook_watch){.drill = d->id,
+		*o = (struct outlook_watch){.c = c,
+					    .drill = d->id,
 					    .drains = has_leaving_device(st),
 					    .layout = hash_layout(st),
 					    .before_plan = o->before_plan};
 		if (d->state == MDM_DRILL_STATE(BASELINE) && lacks_only(st, NULL))
-			predict_loss(c, d, o);
-		if (o->predicted)
+			o->what_if = predict_loss(c, d->spec);
+		if (o->what_if.target)
 			fail_if(c, d, compare_predictions(c, o, d));
 	}
 	o->before_plan = mdm_state_version(st); /* no drill is admitted while one runs */
 	if (d->state > MDM_DRILL_STATE(OUTAGE))
 		return;
 	o->changed |= o->layout != hash_layout(st);
-	if (o->predicted && !o->exposed && o->version != mdm_state_version(st) &&
-	    !ash_drill_phase(d, MDM_DRILL_PHASE(DEGRADED)) && lacks_only(st, NULL))
-		follow_rebalance(c, d, o);
-	if (!o->exposed && !o->changed && ash_drill_phase(d, MDM_DRILL_PHASE(DEGRADED)) &&
+	if (!o->fully_exposed && !o->changed && ash_drill_phase(d, MDM_DRILL_PHASE(DEGRADED)) &&
 	    !ash_drill_phase(d, MDM_DRILL_PHASE(REBUILT)) && lacks_only(st, d))
-		look_at_data(c, o);
+		look_at_data(c, d, o);
 }
 
-void outlook_watch_commit(struct sim_cluster *c, struct outlook_watch *o)
+/*
+ * What-if describes one placement. Moves change that at any time, and the target may leave its PGs
+ * one by one. So the map that decides the matter is compared with what-if for the map before it.
+ */
+static void on_commit(void *arg)
 {
-	const struct mdm_state *st = sim_mdm_state(c->mdm);
+	struct outlook_watch *o = arg;
+	const struct mdm_state *st = sim_mdm_state(o->c->mdm);
 	const Pb__Drill *d = st ? mdm_drill_running(st) : NULL;
+	struct target_pgs t;
+	struct what_if next;
 
-	if (!d || d->id != o->drill || !o->predicted || o->exposed)
+	if (!d || d->id != o->drill || d->state > MDM_DRILL_STATE(OUTAGE) || !o->what_if.target ||
+	    o->counted || o->what_if.version == mdm_state_version(st))
 		return;
-	SIM_EACH_GROUP(c, g) {
-		const struct ash_row *row = sim_row(c, g);
-
-		for (unsigned i = 0; i < row->replicas; i++) {
-			const Pb__Device *dev = mdm_device(st, row->replica[i].device);
-
-			o->had_last_replica |= row->replica[i].state == ASH_REPLICA_ABSENT && dev &&
-					       mdm_drill_hits(d, dev) &&
-					       pieces_of_row(c, row).count == 1;
-		}
+	o->changed |= o->layout != hash_layout(st);
+	if (o->changed || !lacks_only(st, d))
+		return;
+	t = look_at_target(o->c, d);
+	if (t.last_replica || !t.in_sync) {
+		o->counted = true;
+		o->miscounted = o->what_if.version + 1 == mdm_state_version(st) &&
+				o->what_if.last_replica != t.last_replica;
+		return;
 	}
+	/* Replicas are counted in the map alone. */
+	next = ask_what_if(st, d->spec, &(Pb__QueryReply)PB__QUERY_REPLY__INIT);
+	o->what_if.last_replica = next.last_replica;
+	o->what_if.version = next.version;
+}
+
+void outlook_begin(struct sim_cluster *c, struct outlook_watch *o)
+{
+	*o = (struct outlook_watch){.c = c, .before_plan = ash_map_version(c->map)};
+	c->commit_watch[2] = (struct sim_commit_watch){on_commit, o};
+}
+
+void outlook_end(struct sim_cluster *c)
+{
+	c->commit_watch[2].fn = NULL;
 }
 
 void outlook_compare(struct sim_cluster *c, const struct outlook_watch *o, const Pb__Drill *d)
 {
 	if (o->drill != d->id)
 		return;
-	c->w->n.drill_outlooks += o->predicted || o->exposed;
+	c->w->n.drill_outlooks += o->what_if.target || o->exposed;
 	c->w->n.drill_outlooks_disturbed += o->exposed && d->state != MDM_DRILL_STATE(PASSED);
 	fail_if(c, d, compare_with_run(c, o, d));
 }

@@ -236,13 +236,6 @@ static void on_look(struct sim_event *event)
 	sim_in(x->c->w, &x->look, LOOK_NS);
 }
 
-static void on_commit(void *arg)
-{
-	struct drills *x = arg;
-
-	outlook_watch_commit(x->c, &x->outlook);
-}
-
 static bool any_fault(const struct drills *x)
 {
 	for (const struct sim_sds *s = x->c->sds; s < x->c->sds + x->c->shape.sdss; s++)
@@ -371,8 +364,7 @@ struct drills *drills_new(struct sim_cluster *c, struct checks *checks, uint64_t
 	if (!x)
 		abort();
 	*x = (struct drills){.c = c, .checks = checks, .next.fn = on_next, .look.fn = on_look};
-	x->outlook.before_plan = ash_map_version(c->map);
-	c->commit_watch[2] = (struct sim_commit_watch){on_commit, x};
+	outlook_begin(c, &x->outlook);
 	current = x;
 	for (unsigned i = 0; i < c->shape.pools; i++)
 		shorten_grace(c, c->pool[i]);
@@ -397,7 +389,7 @@ void drills_free(struct drills *x)
 {
 	if (!x)
 		return;
-	x->c->commit_watch[2].fn = NULL;
+	outlook_end(x->c);
 	sim_cancel(x->c->w, &x->next);
 	sim_cancel(x->c->w, &x->look);
 	free(x);

@@ -266,9 +266,11 @@ void capacity_drills(struct capacity *k, bool sealing)
 		add_volume(&f, "thick", usable / 100 * sim_between(k->w, 5, 30));
 	if (sealing)
 		seal_some(&f);
+	outlook_begin(k->c, &f.outlook);
 	for (unsigned i = 0; i < ROUNDS && !k->w->failed; i++) {
 		pct = sim_between(k->w, pct, MIN(pct + 35, 97));
 		fill_to(&f, pct);
 		try_drill(&f);
 	}
+	outlook_end(k->c);
 }

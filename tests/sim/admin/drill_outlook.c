@@ -154,7 +154,7 @@ static uint64_t exposed_since(struct sim_cluster *c, const Pb__Drill *d)
 }
 
 static const char *compare_predictions(struct sim_cluster *c, const struct outlook_watch *o,
-				       const Pb__Drill *d)
+				       const struct what_if *asked, const Pb__Drill *d)
 {
 	uint64_t since = exposed_since(c, d);
 
@@ -163,10 +163,14 @@ static const char *compare_predictions(struct sim_cluster *c, const struct outlo
 		return "its plan promises redundancy, but a PG would have one replica";
 	if (!d->last_copy && o->what_if.last_replica && since == UINT64_MAX)
 		return "its plan promises redundancy, and what-if does not";
+	/* The plan was made at some point between the two predictions. */
+	if (asked->target != o->what_if.target || asked->outcome != o->what_if.outcome)
+		return NULL;
 	if (o->what_if.outcome != OUTCOME(REBUILDS) && d->rebuildable)
 		return "its plan promises a rebuild, and what-if does not";
 	/* A plan also heeds the codes of chunks that are yet to be sealed. */
-	if (o->what_if.outcome == OUTCOME(REBUILDS) && !d->rebuildable && !o->what_if.seals)
+	if (o->what_if.outcome == OUTCOME(REBUILDS) && !d->rebuildable && !o->what_if.seals &&
+	    !asked->seals)
 		return "what-if promises a rebuild, and its plan does not";
 	return NULL;
 }
@@ -207,6 +211,11 @@ static void fail_if(struct sim_cluster *c, const Pb__Drill *d, const char *why)
 			 (unsigned long long)d->id, why);
 }
 
+void outlook_ask(struct sim_cluster *c, struct outlook_watch *o, const Pb__DrillSpec *spec)
+{
+	o->asked = spec->rehearsal ? (struct what_if){0} : predict_loss(c, spec);
+}
+
 void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 {
 	const struct mdm_state *st = sim_mdm_state(c->mdm);
@@ -220,6 +229,8 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 		return;
 	}
 	if (d->id != o->drill) {
+		struct what_if asked = o->asked;
+
 		*o = (struct outlook_watch){.c = c,
 					    .drill = d->id,
 					    .drains = has_leaving_device(st),
@@ -228,7 +239,7 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 		if (d->state == MDM_DRILL_STATE(BASELINE) && lacks_only(st, NULL))
 			o->what_if = predict_loss(c, d->spec);
 		if (o->what_if.target)
-			fail_if(c, d, compare_predictions(c, o, d));
+			fail_if(c, d, compare_predictions(c, o, &asked, d));
 	}
 	o->before_plan = mdm_state_version(st); /* no drill is admitted while one runs */
 	if (d->state > MDM_DRILL_STATE(OUTAGE))

@@ -18,6 +18,7 @@ struct outlook_watch {
 	uint64_t drill;
 	uint64_t layout;	/* a hash of what the prediction assumed */
 	uint64_t before_plan;	/* a map version that the next drill's plan has seen */
+	struct what_if asked;	/* when the next drill was asked for */
 	struct what_if what_if; /* during the baseline; its replica count follows the map */
 	bool changed;
 	bool exposed, fully_exposed; /* the data was looked at; with no PG counting on the target */
@@ -31,6 +32,8 @@ struct outlook_watch {
 /* Between these two, @o follows every commit. */
 void outlook_begin(struct sim_cluster *c, struct outlook_watch *o);
 void outlook_end(struct sim_cluster *c);
+/* Call it just before a drill is asked for. */
+void outlook_ask(struct sim_cluster *c, struct outlook_watch *o, const Pb__DrillSpec *spec);
 /* Call it at least twice a second while a drill runs. No time passes. */
 void outlook_watch(struct sim_cluster *c, struct outlook_watch *o);
 /* @d has ended, with any verdict. What the run did not get to is not compared. */

@@ -263,6 +263,8 @@ static void ask(struct drills *x, Pb__DrillOp op, Pb__DrillSpec *spec)
 	body.drill = spec ? &drill : NULL;
 	cmd.c_case = PB__COMMAND__C_DRILL;
 	cmd.drill = &body;
+	if (spec)
+		outlook_ask(x->c, &x->outlook, spec);
 	x->asking++;
 	sim_admin_ask(x->c, &cmd, answered, x);
 }

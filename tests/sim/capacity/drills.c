@@ -146,6 +146,7 @@ static bool start(struct filling *f, Pb__DrillSpec *spec)
 	body.drill = &drill;
 	cmd.c_case = PB__COMMAND__C_DRILL;
 	cmd.drill = &body;
+	outlook_ask(f->k->c, &f->outlook, spec);
 	return capacity_order(f->k, &cmd);
 }
 

@@ -11,6 +11,7 @@
 #ifndef ASHLAR_SDS_CORE_OP_OP_H
 #define ASHLAR_SDS_CORE_OP_OP_H
 
+#include "common/base/bitmap.h"
 #include "common/map/locality.h"
 #include "common/shared/chunk_pg.h"
 #include "sds/core/op/chain.h"
@@ -143,6 +144,8 @@ struct sds_op_read {
 	uint32_t *crc;
 	void (*done)(struct sds_op *op, int status);
 	uint64_t refused[OTHERS_MAX]; /* SDSs whose copies are damaged there as well */
+	/* Of a client's exclusive read: the chunk's blocks whose repair the disk has refused. */
+	uint64_t unrepaired[ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)];
 	struct sds_layer_search search;
 	struct sds_pieces pieces;
 	struct sds_pieces chain; /* a read through several layers */

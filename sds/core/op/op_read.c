@@ -5,7 +5,9 @@
  * Repair (read_repair.c) and shards are the primary's: a secondary sends the client there.
  */
 #include <errno.h>
+#include <string.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/check.h"
 #include "common/base/crc.h"
 #include "sds/core/op/admit.h"
@@ -76,13 +78,15 @@ void op_read_chain(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t *
 /* After a repair that the disk has refused, the reply has a witness's version. */
 static void note_for_witnesses(const struct sds_op *op)
 {
-	if (op->secondary || !pg_has_witnesses(op->pg) || (op->exclusive && op->pg->worn))
+	if (op->secondary || !pg_has_witnesses(op->pg))
 		return;
 	for (uint16_t at = 0, blocks; at < op->blocks; at += blocks) {
 		uint16_t first = (uint16_t)(op->first + at);
 		uint64_t layer;
 
-		blocks = (uint16_t)(op->blocks - at);
+		blocks = op->exclusive ? 1 : (uint16_t)(op->blocks - at);
+		if (op->exclusive && ash_bit_get(op->read.unrepaired, first))
+			continue;
 		layer = op->layered ? chain_source(op, first, &blocks) : op_layer(op);
 		if (!layer)
 			return;
@@ -243,6 +247,7 @@ static void lock_again(struct sds_op *op)
 {
 	sds_range_unlock(&op->s->locks, &op->range);
 	op->exclusive = true;
+	memset(op->read.unrepaired, 0, sizeof(op->read.unrepaired));
 	op_lock(op, false);
 }
 

@@ -256,6 +256,8 @@ static void fixed(struct sds_op *op, int status)
 	 * made whole elsewhere on the disk (ctl_worn.c). */
 	if (status == -EIO && op_leads(op))
 		op->pg->worn = op->dev->damage.worn = true;
+	for (unsigned i = 0; status && i < op->sop.blocks; i++)
+		ash_bit_set(op->read.unrepaired, op->sop.first_block + i);
 	if (status)
 		sds_trace(op->s, ASH_LOG_WARN, "event=repair_failed node=%llu chunk=%llu error=%d",
 			  (unsigned long long)op_layer(op), (unsigned long long)op->chunk, status);

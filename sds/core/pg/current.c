@@ -41,14 +41,20 @@ static uint32_t regions_in_doubt(const struct sds_pg *pg, struct sds_block_run r
 
 void current_note_read(struct sds_pg *pg, struct sds_block_run run)
 {
-	uint32_t regions = ASH_RULE(WITNESS_SERVED) ? regions_in_doubt(pg, run) : 0;
+	uint32_t regions = regions_in_doubt(pg, run);
 	unsigned end = run.first + run.count;
 
-	for (; regions && run.first < end; run.first += run.count) {
+	for (; ASH_RULE(WITNESS_SERVED) && run.first < end; run.first += run.count) {
+		bool in_doubt = ash_regions_have(regions, run.first);
+
 		run.count = MIN(ASH_REGION_BLOCKS - run.first % ASH_REGION_BLOCKS, end - run.first);
-		if (ash_regions_have(regions, run.first))
-			witness_note_read(pg, run);
+		witness_note_read(pg, in_doubt ? WITNESS_BLOCK_SERVED : WITNESS_BLOCK_READ, run);
 	}
+}
+
+static bool has_overflowed(const struct sds_pg *pg, enum sds_block_history what)
+{
+	return pg->witnesses.overflowed & 1U << what;
 }
 
 /* An unverified block is noted even after an overflow. */
@@ -56,16 +62,29 @@ static bool may_be_served(const struct sds_pg *pg, enum block_condition own,
 			  struct sds_block_run block)
 {
 	return witness_noted(pg, WITNESS_BLOCK_SERVED, block) ||
-	       (pg->witnesses.reads_overflowed && own != BLOCK_UNVERIFIED &&
+	       (has_overflowed(pg, WITNESS_BLOCK_SERVED) && own != BLOCK_UNVERIFIED &&
 		ash_regions_have(regions_in_doubt(pg, block), block.first));
 }
 
+/*
+ * In a clean region, a write that was in flight can have reached the witness alone. But nearly all
+ * such blocks are equal, so only the checksum of what was read counts against the witness.
+ */
+static bool may_contradict_read(const struct sds_pg *pg, const struct block_case *c,
+				struct sds_block_run block)
+{
+	return c->own == BLOCK_CORRUPT && !(c->facts & FACT_EQUAL) &&
+	       (witness_noted(pg, WITNESS_BLOCK_READ, block) ||
+		has_overflowed(pg, WITNESS_BLOCK_READ));
+}
+
 /* Neither version of the block has been written or served since the outage. */
-static bool is_undecided(const struct sds_pg *pg, enum block_condition own, uint64_t witness,
+static bool is_undecided(const struct sds_pg *pg, const struct block_case *c, uint64_t witness,
 			 struct sds_block_run block)
 {
 	return pg_has_witnesses(pg) && !witness_may_lack_writes(pg, witness) &&
-	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, block) && !may_be_served(pg, own, block);
+	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, block) &&
+	       !may_be_served(pg, c->own, block) && !may_contradict_read(pg, c, block);
 }
 
 static bool is_current(const struct sds_pg *pg, const struct block_case *c,
@@ -79,7 +98,7 @@ static bool is_current(const struct sds_pg *pg, const struct block_case *c,
 					  false);
 	if (c->source != SOURCE_WITNESS)
 		return false;
-	return is_undecided(pg, c->own, other.witness, block) ||
+	return is_undecided(pg, c, other.witness, block) ||
 	       (c->job == FOR_READ_REPAIR && c->other == BLOCK_VERIFIED &&
 		witness_is_promotable(pg, other.witness));
 }

@@ -362,12 +362,12 @@ void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_blo
 		add_bits(pg, key_of(what, &run, word), bits_of(&run, word));
 }
 
-void witness_note_read(struct sds_pg *pg, struct sds_block_run run)
+void witness_note_read(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run)
 {
-	if (pg->s->witness_bitmaps < BITMAPS_MAX / 2)
-		witness_note(pg, WITNESS_BLOCK_SERVED, run);
+	if (pg->s->witness_bitmaps < BITMAPS_MAX / (what == WITNESS_BLOCK_SERVED ? 2 : 4))
+		witness_note(pg, what, run);
 	else
-		pg->witnesses.reads_overflowed = true;
+		pg->witnesses.overflowed |= (uint8_t)(1U << what);
 }
 
 static void add_history(struct sds_pg *to, const struct sds_pg *from)
@@ -405,7 +405,7 @@ void witness_merge(struct sds_pg *to, const struct sds_pg *from)
 	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
 		same &= !ours->of[i].device || has_witness(theirs, &ours->of[i]);
 	to->witnesses.used_by_clients |= theirs->used_by_clients;
-	to->witnesses.reads_overflowed |= theirs->reads_overflowed;
+	to->witnesses.overflowed |= theirs->overflowed;
 	if (same)
 		add_history(to, from);
 	else

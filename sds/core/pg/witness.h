@@ -5,7 +5,7 @@
  * has not changed since. The primary tracks those changes until a second replica is in sync again.
  *
  * A primary and a witness may differ in writes that were in flight. Either version is correct until
- * a client has read one, so the primary also tracks the unverified blocks that it has served.
+ * a client has read one, so the primary also tracks the blocks that it has served.
  *
  * Any other replica that is not in sync is stale. It can still supply a block that matches the
  * primary's checksum. If the primary went down alone, the replicas that left last before it may
@@ -33,7 +33,7 @@ struct sds_witnesses {
 				 */
 	uint64_t restarted_ns;	/* when the PG got its primary */
 	bool used_by_clients;	/* since the outage */
-	bool reads_overflowed;	/* any verified block may have been served */
+	uint8_t overflowed;	/* a bit for each sds_block_history that lacks some reads */
 	struct sds_witness of[ASH_ROW_REPLICAS_MAX];
 	struct ash_htab blocks; /* bitmaps of 64 blocks */
 };
@@ -41,6 +41,7 @@ struct sds_witnesses {
 enum sds_block_history {
 	WITNESS_BLOCK_CHANGED,
 	WITNESS_BLOCK_SERVED,
+	WITNESS_BLOCK_READ,	/* verified, and in a region that is clean here */
 	WITNESS_BLOCK_FILLED,	/* a resync has sent it to a witness that lacked it */
 	WITNESS_BLOCK_REPLACED, /* a resync has replaced or freed a witness's version */
 };
@@ -93,8 +94,8 @@ bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device);
 void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t asked_ns);
 void witness_note_answer(struct sds_pg *pg, uint64_t device);
 void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
-/* Notes verified blocks as served. Unlike witness_note(), it never costs the PG its witnesses. */
-void witness_note_read(struct sds_pg *pg, struct sds_block_run run);
+/* For verified blocks. Unlike witness_note(), it never costs the PG its witnesses. */
+void witness_note_read(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
 /* Whether that has been noted of any block of @run. */
 bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
 /* At the witness or stale replica: its open device of that incarnation that left last, or NULL. */

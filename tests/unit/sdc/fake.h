@@ -69,7 +69,7 @@ struct fake {
 	struct sdc *sdc;
 	struct fake_sds sds[FAKE_SDSS];
 	/* what is true */
-	uint64_t version, epoch, size;
+	uint64_t version, epoch, size, first_pg;
 	uint64_t features; /* of the system; set them before the client starts */
 	uint64_t created;  /* of the mapping */
 	uint64_t renewed;  /* the epoch before, of the same open */

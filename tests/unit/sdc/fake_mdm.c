@@ -72,6 +72,7 @@ static void build_map(struct fake *f, struct one_map *m)
 	if (!f->mapped)
 		return;
 	one_map_add_volume(m, f->size, f->version);
+	m->vol.first_pg = f->first_pg;
 	one_map_add_mapping(m, f->epoch, f->version);
 	m->mapping.created = f->created;
 	m->mapping.renewed = f->renewed;

@@ -16,7 +16,8 @@ static void check_overlap(struct fake *f, const struct ash_hdr *h)
 			continue;
 		for (struct fake_event *b = c->begun; b; b = b->next)
 			if ((b->h.tag & 0xffffff) != (h->tag & 0xffffff) &&
-			    f->row[ash_chunk_pg(0, h->offset / ASH_CHUNK_BYTES, 4, FAKE_PGS)]
+			    f->row[ash_chunk_pg(f->first_pg, h->offset / ASH_CHUNK_BYTES, 4,
+						FAKE_PGS)]
 					    .primary == c->sds &&
 			    b->h.offset < h->offset + h->length &&
 			    h->offset < b->h.offset + b->h.length)
@@ -105,7 +106,7 @@ static void flush(struct fake *f, int sds)
 {
 	f->sds[sds].flushes++;
 	for (uint64_t i = 0; i < FAKE_BYTES / 4096; i++) {
-		uint32_t pg = ash_chunk_pg(0, i / 256, 4, FAKE_PGS);
+		uint32_t pg = ash_chunk_pg(f->first_pg, i / 256, 4, FAKE_PGS);
 
 		f->flushed[i] |= (uint8_t)(1 << sds);
 		if (f->row[pg].primary == sds)
@@ -116,7 +117,7 @@ static void flush(struct fake *f, int sds)
 bool fake_all_flushed(const struct fake *f)
 {
 	for (uint64_t i = 0; i < FAKE_BYTES / 4096; i++) {
-		uint32_t pg = ash_chunk_pg(0, i / 256, 4, FAKE_PGS);
+		uint32_t pg = ash_chunk_pg(f->first_pg, i / 256, 4, FAKE_PGS);
 
 		if (!(f->flushed[i] & 1 << f->row[pg].primary))
 			return false;
@@ -129,7 +130,7 @@ static bool begin(struct fake *f, struct fake_conn *c, struct fake_event *e)
 {
 	const struct ash_hdr *h = &e->h;
 	struct fake_sds *s = &f->sds[e->sds];
-	uint32_t pg = ash_chunk_pg(0, h->offset / ASH_CHUNK_BYTES, 4, FAKE_PGS);
+	uint32_t pg = ash_chunk_pg(f->first_pg, h->offset / ASH_CHUNK_BYTES, 4, FAKE_PGS);
 	bool secondary = (h->flags & ASH_F_REPLICA) && h->place_version;
 
 	if (h->path > s->path)
@@ -166,7 +167,7 @@ static void list_used(struct fake *f, const struct fake_event *e)
 		if (f->row[pg].primary == e->sds)
 			out.entry[pgs++] = ash_put32(pg);
 	for (; chunk < end; chunk++)
-		if (f->row[ash_chunk_pg(0, chunk, 4, FAKE_PGS)].primary == e->sds &&
+		if (f->row[ash_chunk_pg(f->first_pg, chunk, 4, FAKE_PGS)].primary == e->sds &&
 		    memchr(f->states + chunk * ASH_CHUNK_BLOCKS, ASH_BLK_DATA, ASH_CHUNK_BLOCKS))
 			out.entry[pgs + chunks++] = ash_put32((uint32_t)chunk);
 	out.head =

@@ -254,7 +254,7 @@ static void pg_goes_cold(uint32_t pg, bool push)
 
 static void go_cold(uint64_t offset, bool push)
 {
-	pg_goes_cold(ash_chunk_pg(0, offset / ASH_CHUNK_BYTES, 4, FAKE_PGS), push);
+	pg_goes_cold(ash_chunk_pg(f.first_pg, offset / ASH_CHUNK_BYTES, 4, FAKE_PGS), push);
 }
 
 static void test_a_flush_tells_of_lost_caches_once(void **state)
@@ -267,6 +267,24 @@ static void test_a_flush_tells_of_lost_caches_once(void **state)
 	assert_int_equal(flush_all(), 0);
 	assert_int_equal(wr(0, a, 4096), 0);
 	assert_int_equal(flush_all(), 0);
+}
+
+static void test_a_flush_tells_of_a_loss_in_each_pg_of_a_small_volume(void **state)
+{
+	rig_teardown(state);
+	fake_init(&f, 1);
+	f.first_pg = FAKE_PGS / 2;
+	fake_sdc(&f, NULL);
+	vol = fake_open(&f);
+	make_write_back(false);
+	for (uint64_t offset = 0; offset < FAKE_BYTES; offset += ASH_CHUNK_BYTES) {
+		/* Twice, because a single write between flushes would get FUA. */
+		assert_int_equal(wr(offset, a, 4096), 0);
+		assert_int_equal(wr(offset, a, 4096), 0);
+		go_cold(offset, true);
+		assert_int_equal(flush_all(), -EIO);
+		assert_int_equal(flush_all(), 0);
+	}
 }
 
 static void split_under_an_unflushed_write(void **state, uint32_t *ret_pg)
@@ -608,6 +626,7 @@ int main(void)
 		RIG_TEST(test_flush_waits_for_a_dead_primary_until_it_is_replaced),
 		RIG_TEST(test_a_failed_flush_is_told_and_not_forgotten),
 		RIG_TEST(test_a_flush_tells_of_lost_caches_once),
+		RIG_TEST(test_a_flush_tells_of_a_loss_in_each_pg_of_a_small_volume),
 		RIG_TEST(test_after_a_split_only_a_loss_of_the_volumes_pgs_fails_a_flush),
 		RIG_TEST(test_a_flush_tells_of_a_loss_in_a_table_that_the_volume_has_left),
 		RIG_TEST(test_a_loss_spares_what_was_flushed_on_write_through_devices),

@@ -106,3 +106,17 @@ def test_a_volume_that_a_restore_gave_up_cannot_return_and_is_swept(make_cluster
     s.control("start", "sds")
     s.refused("knows of a later recovery", "mdm", "restore", "--address", s.address("mdm1"), "--apply",
               "--accept-data-loss")
+
+
+@pytest.mark.full
+def test_a_restore_that_accepts_a_loss_sweeps_even_if_no_label_shows_one(make_cluster):
+    """The labels follow the map only after a second, so they may not know of the last volume."""
+    s = Site(make_cluster)
+    s.ashlar("mdm", "backup", str(s.dir / "backup"))
+    lose_maps(s)
+    import_backup(s, s.dir / "backup")
+    s.control("start", "sds")
+    restore(s, "--accept-data-loss")
+    logs = [pathlib.Path(s.node(sds)["log"]) for sds in ("sds1", "sds2", "sds3")]
+    wait_until("the sweeps", 30, lambda: all("event=device_swept" in log.read_text() for log in logs))
+    s.verify()

@@ -526,7 +526,8 @@ static struct ash_error start_epoch(struct planner *p, uint64_t unix_ms)
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (p->incomplete && !pool->table)
 			mdm_note_loss(st, pool->id);
-	if (p->incomplete && p->asked->accept_loss)
+	/* Even if nothing seems to be missing: the labels may not know of the last volume yet. */
+	if (p->asked->accept_loss)
 		sweep_lost_nodes(st);
 	restore_replication(p->backup, st, p->asked->accept_loss, p->plan);
 	return result.err;

@@ -18,6 +18,7 @@
 #include "sds/core/op/throttle.h"
 #include "sds/core/op/trailing.h"
 #include "sds/core/op/waiting.h"
+#include "sds/core/pg/current.h"
 
 static void on_granted(struct sds_range *range);
 static void begin(struct sds_op *op);
@@ -690,6 +691,10 @@ void op_reply_data(struct sds_op *op, uint8_t *data, uint32_t bytes, uint32_t *c
 		op->reply.h.flags |= ASH_F_UNVERIFIED;
 	if (op_is_witness_read(op) && memchr(op->state, ASH_BLK_INHERIT, op->blocks))
 		op->reply.h.flags |= ASH_F_NO_EXTENT;
+	if (op_is_witness_read(op) && !sds_is_twin(op->h.node) &&
+	    current_is_dirty(op->dev->store,
+			     (struct sds_block_run){op->h.node, op->chunk, op->first, op->blocks}))
+		op->reply.h.flags |= COPY_F_DIRTY;
 	if (op->h.op == ASH_OP_LAYERS && op->listing.more)
 		op->reply.h.flags |= ASH_F_MORE;
 	if (op->h.op == ASH_OP_READ && (op->h.flags & ASH_F_REPLICA))

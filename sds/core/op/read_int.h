@@ -13,7 +13,8 @@ bool read_can_repair(const struct sds_op *op);
 bool read_has_unasked_stale(const struct sds_op *op, unsigned refusals);
 
 /* FACT_CURRENT or 0, for block @i on op->read.witness. */
-unsigned read_witness_fact(const struct sds_op *op, const struct block_case *c, unsigned i);
+unsigned read_witness_fact(const struct sds_op *op, const struct block_case *c, unsigned i,
+			   bool is_dirty);
 /* These concern op->copy, the read's READ_COPY. */
 void read_prepare_copy(struct sds_preq *preq);
 bool read_reply_is_intact(const struct sds_op *op, const struct ash_msg *m);

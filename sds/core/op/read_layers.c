@@ -145,8 +145,8 @@ static struct block_case case_of(const struct sds_op *op, enum block_condition o
 	    sds_checksum_matches(search->checksum, op->read.crc[0], op->read.data, ASH_BLOCK_BYTES))
 		c.facts = c.own == BLOCK_UNVERIFIED ? FACT_OLD_CHECKSUM : FACT_CHECKSUM;
 	if (c.source == SOURCE_WITNESS)
-		c.facts |= read_witness_fact(op, &c, 0) | (search->exposed ? FACT_EXPOSED : 0) |
-			   (is_erased(op) ? FACT_ERASED : 0);
+		c.facts |= read_witness_fact(op, &c, 0, false) |
+			   (search->exposed ? FACT_EXPOSED : 0) | (is_erased(op) ? FACT_ERASED : 0);
 	return c;
 }
 

@@ -102,10 +102,12 @@ static enum block_source source_asked(const struct sds_op *op)
 	return op->read.witness ? SOURCE_WITNESS : SOURCE_IN_SYNC;
 }
 
-unsigned read_witness_fact(const struct sds_op *op, const struct block_case *c, unsigned i)
+unsigned read_witness_fact(const struct sds_op *op, const struct block_case *c, unsigned i,
+			   bool is_dirty)
 {
-	return current_fact(op->pg, c, (struct other_replica){.witness = op->read.witness},
-			    block_at(op, i));
+	struct other_replica other = {.witness = op->read.witness, .is_dirty = is_dirty};
+
+	return current_fact(op->pg, c, other, block_at(op, i));
 }
 
 static unsigned witness_facts(const struct sds_op *op, const struct ash_msg *m, unsigned i)
@@ -140,7 +142,8 @@ static struct block_verdict judge_reply(const struct sds_op *op, const struct as
 	if (c.own == BLOCK_CORRUPT && has_checksum(m, i, op->read.crc[i]))
 		c.facts |= FACT_CHECKSUM;
 	if (c.source == SOURCE_WITNESS)
-		c.facts |= read_witness_fact(op, &c, i) | witness_facts(op, m, i);
+		c.facts |= read_witness_fact(op, &c, i, m->h.flags & COPY_F_DIRTY) |
+			   witness_facts(op, m, i);
 	else if (c.source == SOURCE_STALE && !op->read.status)
 		c.facts |= stale_facts(op, m);
 	return block_decide(c);

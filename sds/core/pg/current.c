@@ -39,6 +39,15 @@ static uint32_t regions_in_doubt(const struct sds_pg *pg, struct sds_block_run r
 	return regions_changed_since(&info, pg->witnesses.outage_gen);
 }
 
+/* A discard in flight may have freed the chunk. */
+bool current_is_dirty(const struct sds_store *store, struct sds_block_run run)
+{
+	struct sds_chunk_info info;
+
+	return !sds_store_lookup(store, run.node, run.chunk, &info) ||
+	       (info.unsettled && (ash_regions_of(run.first, run.count) & ~info.clean));
+}
+
 void current_note_read(struct sds_pg *pg, struct sds_block_run run)
 {
 	uint32_t regions = regions_in_doubt(pg, run);
@@ -68,23 +77,28 @@ static bool may_be_served(const struct sds_pg *pg, enum block_condition own,
 
 /*
  * In a clean region, a write that was in flight can have reached the witness alone. But nearly all
- * such blocks are equal, so only the checksum of what was read counts against the witness.
+ * such blocks are equal, so only the checksum of what was read, or the witness's own dirty region,
+ * counts against the witness.
  */
 static bool may_contradict_read(const struct sds_pg *pg, const struct block_case *c,
-				struct sds_block_run block)
+				struct other_replica other, struct sds_block_run block)
 {
-	return c->own == BLOCK_CORRUPT && !(c->facts & FACT_EQUAL) &&
-	       (witness_noted(pg, WITNESS_BLOCK_READ, block) ||
-		has_overflowed(pg, WITNESS_BLOCK_READ));
+	bool was_read = witness_noted(pg, WITNESS_BLOCK_READ, block);
+
+	if (c->facts & FACT_EQUAL)
+		return false;
+	if (c->own == BLOCK_CORRUPT)
+		return was_read || has_overflowed(pg, WITNESS_BLOCK_READ);
+	return was_read && other.is_dirty;
 }
 
 /* Neither version of the block has been written or served since the outage. */
-static bool is_undecided(const struct sds_pg *pg, const struct block_case *c, uint64_t witness,
-			 struct sds_block_run block)
+static bool is_undecided(const struct sds_pg *pg, const struct block_case *c,
+			 struct other_replica other, struct sds_block_run block)
 {
-	return pg_has_witnesses(pg) && !witness_may_lack_writes(pg, witness) &&
+	return pg_has_witnesses(pg) && !witness_may_lack_writes(pg, other.witness) &&
 	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, block) &&
-	       !may_be_served(pg, c->own, block) && !may_contradict_read(pg, c, block);
+	       !may_be_served(pg, c->own, block) && !may_contradict_read(pg, c, other, block);
 }
 
 static bool is_current(const struct sds_pg *pg, const struct block_case *c,
@@ -98,7 +112,7 @@ static bool is_current(const struct sds_pg *pg, const struct block_case *c,
 					  false);
 	if (c->source != SOURCE_WITNESS)
 		return false;
-	return is_undecided(pg, c, other.witness, block) ||
+	return is_undecided(pg, c, other, block) ||
 	       (c->job == FOR_READ_REPAIR && c->other == BLOCK_VERIFIED &&
 		witness_is_promotable(pg, other.witness));
 }

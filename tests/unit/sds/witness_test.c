@@ -451,6 +451,18 @@ static void a_block_that_was_read_does_not_become_a_write_in_flight(void **state
 	expect_only_the_middle_block_lost(*state);
 }
 
+static void nor_does_it_when_its_checksum_is_lost(void **state)
+{
+	struct pair *p = *state;
+
+	write_in_flight_on_the_witness(p);
+	pair_expect(p, "aaa.");
+	lose_checksum(p->x, 1);
+	pair_expect(p, "aaa.");
+	resync(p);
+	expect(p->y, 1, 0, 'a');
+}
+
 static void a_block_that_nobody_has_read_may_become_a_write_in_flight(void **state)
 {
 	write_in_flight_on_the_witness(*state);
@@ -463,6 +475,8 @@ static void a_settled_block_that_was_read_is_repaired_without_its_checksum(void 
 	struct pair *p = *state;
 
 	settle_the_chunk(p);
+	sds_store_mark(p->y->dev.store, 2);
+	assert_true(sds_store_equal(p->y->dev.store, NODE, CHUNK, 2));
 	outage(p, false);
 	pair_expect(p, "aaa.");
 	make_unverified(p->x, 0, 'x');
@@ -903,6 +917,7 @@ int main(int argc, char **argv)
 		TEST(a_block_that_was_read_does_not_revert_when_it_is_corrupted),
 		TEST(a_first_write_that_was_read_is_not_dropped_when_it_is_corrupted),
 		TEST(a_block_that_was_read_does_not_become_a_write_in_flight),
+		TEST(nor_does_it_when_its_checksum_is_lost),
 		TEST(a_block_that_nobody_has_read_may_become_a_write_in_flight),
 		TEST(a_settled_block_that_was_read_is_repaired_without_its_checksum),
 		TEST(reads_of_settled_chunks_leave_room_for_the_others),

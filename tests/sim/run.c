@@ -20,6 +20,7 @@
 
 #define DRAINS_MAX 3
 #define LONG_FACTOR 8
+#define WORK_WITHIN_S 600 /* for the faults and the load, which pauses between its I/Os */
 #define AT_REST_WITHIN (120 * SIM_S)
 #define BALANCED_WITHIN (300 * SIM_S) /* devices that were accused often wait longest */
 
@@ -455,9 +456,10 @@ static void saturate_during_faults(struct run *r)
 static void work(struct run *r)
 {
 	saturate_during_faults(r);
-	if (!r->w.failed && !sim_run_until(r->c, worked, 600 * SIM_S) && !r->w.failed)
-		sim_fail(&r->w, "liveness", "%llu of %llu I/Os after 600 s",
-			 (unsigned long long)load_done(r->load), (unsigned long long)r->ops);
+	if (!r->w.failed && !sim_run_until(r->c, worked, r->work_s * SIM_S) && !r->w.failed)
+		sim_fail(&r->w, "liveness", "%llu of %llu I/Os after %u s",
+			 (unsigned long long)load_done(r->load), (unsigned long long)r->ops,
+			 r->work_s);
 	/* A full pool gets well without it, too. */
 	if (sim_chance(&r->w, 300))
 		load_drain(r->load);
@@ -585,6 +587,7 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	r->w.tracing = opts->trace;
 	r->w.cancels_steps = opts->cancel_steps;
 	r->ops = opts->ops * length_of(opts);
+	r->work_s = WORK_WITHIN_S * length_of(opts);
 	r->kinds = opts->kinds;
 	r->closes = has_closing_scenarios(opts);
 	r->retains = has_retention(opts);

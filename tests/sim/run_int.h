@@ -43,7 +43,7 @@ struct run {
 	struct drills *drills;
 	struct snapshots *snapshots; /* NULL: none in this seed */
 	uint64_t ops, kinds, calm_ns;
-	unsigned stopped;
+	unsigned stopped, work_s;
 	bool closes; /* with the closing scenarios */
 	bool retains;
 };

@@ -335,6 +335,29 @@ static void a_reinstalled_server_is_not_waited_for_in_silence(void **state)
 	rack_close();
 }
 
+/* The process may have been added again as another SDS, which is neither held nor in maintenance.
+ */
+static void an_sds_that_was_removed_in_its_turn_is_not_restarted(void **state)
+{
+	Pb__CmdRemove remove = PB__CMD_REMOVE__INIT;
+
+	open_hosts(4);
+	assert_int_equal(start(OP(RESTART), "", "host4"), 0);
+	pass_until_step(ASH_STEP(ENTER_MAINTENANCE));
+	rack.each_step = NULL;
+	pass_until_step(ASH_STEP(RESTART));
+	remove.kind = PB__KIND__KIND_SDS;
+	remove.id = rack.d.c.sds[3];
+	remove.force = remove.at_once = true;
+	assert_int_equal(rack_ask(PB__COMMAND__C_REMOVE, &remove), 0);
+	assert_null(mdm_sds(ST, remove.id));
+	rack_pass(STEP_MS);
+	assert_false(ash_operation_step(newest()) &&
+		     ash_operation_step(newest())->kind == ASH_STEP(RESTART) &&
+		     ash_operation_step(newest())->role == ROLE(SDS));
+	rack_close();
+}
+
 static void only_the_operation_ends_its_hold(void **state)
 {
 	open_hosts(3);
@@ -813,6 +836,7 @@ int main(void)
 		cmocka_unit_test(a_refused_hold_is_tried_for_three_minutes),
 		cmocka_unit_test(a_long_wait_does_not_use_up_those_minutes),
 		cmocka_unit_test(a_reinstalled_server_is_not_waited_for_in_silence),
+		cmocka_unit_test(an_sds_that_was_removed_in_its_turn_is_not_restarted),
 		cmocka_unit_test(only_the_operation_ends_its_hold),
 		cmocka_unit_test(it_does_not_hold_a_server_for_the_replicas_of_others),
 		cmocka_unit_test(a_daemon_that_dies_unreported_stops_the_operation),

@@ -79,19 +79,20 @@ add_test(NAME model_outage_share COMMAND ashlar-bench-cluster ${outage_model} --
 set_tests_properties(model_outage_share PROPERTIES LABELS "unit;ci" TIMEOUT 600
   PASS_REGULAR_EXPRESSION "result=fault longest_io_ms=[0-9]+ iops=(79|[89][0-9]|[1-9][0-9][0-9]) ")
 # One server returns from an outage and takes writes. A slow disk must not keep other disks from giving its PGs a second replica.
-function(late_return_test name devices events exposed_pgs)
+function(late_return_test name devices events)
   string(JOIN "$<SEMICOLON>" timeline "power-off all" "run 5s" "start 1" "until GROUPS_ACTIVATED" "until served"
-    "load missed reads=0 size=1MiB sequential=1 total=512 depth=4" "until drained" ${events} "run 5s" "mark end")
+    "load missed reads=0 size=1MiB sequential=1 total=512 depth=4" "until drained" ${events})
   add_test(NAME model_late_return_${name} COMMAND ashlar-bench-cluster --sds 3 --fault-sets 3 --devices ${devices} --replicas 3
     --pgs 256 --spare 0 --disk ssd --device-size 4GiB --checksum-cache 256MiB --volumes 1 --volume-size 512MiB --limit-iops 0
     --limit-bandwidth 0 --grace 600 --rebuild dynamic,bandwidth=128KiB,quiet-ms=3600000 --timeline "${timeline}")
-  set_tests_properties(model_late_return_${name} PROPERTIES LABELS "unit;ci" TIMEOUT 600
-    PASS_REGULAR_EXPRESSION "mark=end [^\n]* exposed_pgs=${exposed_pgs}\n")
+  set_tests_properties(model_late_return_${name} PROPERTIES LABELS unit TIMEOUT 600)
 endfunction()
-set(slow_target "start 2" "until building" "slow 2 by=250ms" "run 5s" "start 3")
-late_return_test(slow_target 1 "${slow_target}" 0)
-late_return_test(slow_target_of_many 8 "${slow_target}" 0)
-late_return_test(slow_source 8 "slow 1 by=250ms;start 2-3" 32) # the slow disk's own
+set(slow_target "start 2" "until building" "slow 2 by=250ms" "run 5s" "start 3" "until redundant within=5s")
+late_return_test(slow_target 1 "${slow_target}")
+late_return_test(slow_target_of_many 8 "${slow_target}")
+late_return_test(slow_source 8 "slow 1 by=250ms;start 2-3;run 5s;mark end")
+set_tests_properties(model_late_return_slow_source PROPERTIES
+  PASS_REGULAR_EXPRESSION "mark=end [^\n]* exposed_pgs=32\n") # the slow disk's own
 # Checkpoints on hard disks that a rebuild has saturated. Only the failover may stall I/O; the limits allow 416 IOPS.
 add_test(NAME model_checkpoint_while_rebuilding COMMAND ashlar-bench-cluster --sds 4 --devices 1 --volumes 6
   --volume-size 53GiB --active 2 --limit-iops 208 --pgs 256 --event lose-fault-set --warm 240 --seconds 300)

@@ -91,6 +91,17 @@ static void both_volumes_move_and_a_stale_decision_is_ignored(void **state)
 	}
 }
 
+static void a_takeover_fences_the_former_owner(void **state)
+{
+	unsigned fences = 0;
+
+	assert_int_equal(open_volume(&d.c, volume, nodes[0]), 0);
+	hand_over(mdm_publication(d.c.st, volume)->generation, nodes[1]);
+	MDM_EACH(d.c.st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+		fences += f->node == mdm_volume(d.c.st, volume)->node && f->sdc == nodes[0];
+	assert_int_equal(fences, 1);
+}
+
 static void a_restarted_owner_is_fenced_from_its_earlier_io(void **state)
 {
 	const struct mdm_table *fences = &d.c.st->table[PB__KIND__KIND_FENCE];
@@ -469,6 +480,7 @@ int main(void)
 		FABRIC_TEST(balance_waits_until_a_portal_has_been_up_for_a_while),
 		FABRIC_TEST(balance_continues_if_every_portal_is_down),
 		FABRIC_TEST(no_optional_move_takes_a_transport_from_the_hosts),
+		TEST(a_takeover_fences_the_former_owner),
 		TEST(a_restarted_owner_is_fenced_from_its_earlier_io),
 		TEST(only_orphan_reservation_volumes_are_swept),
 		TEST(an_owner_is_not_fenced_for_a_node_that_is_silent_too),

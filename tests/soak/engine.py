@@ -27,6 +27,7 @@ SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--
 HANG_S = 120
 STEPS_PER_CHECKPOINT = 150
 CHECKPOINTS_PER_CLEANUP = 4
+PREFERENCE, OVERTIME_PREFERENCE = 4, 400  # added to the weight of an action that has not completed
 SLOW_S = 30  # the summary lists the steps that took longer
 UNKNOWN_OUTCOME = "connection lost before the answer|the change may still take effect"
 ALREADY_DONE = "already|is not mapped|there is no |no deleted volume"
@@ -117,6 +118,7 @@ class Soak:
         self.down = set()  # daemons that were stopped on purpose
         self.launch_context = {}  # by daemon: a function that returns the context manager in which to start it
         self.completed, self.refused = collections.Counter(), collections.Counter()
+        self.preference = PREFERENCE
         self.messages = []  # refusals and health reasons whose advice has yet to be followed
         self.lasting = set()  # health reasons that outlast their fault
         self.notes = set()  # for the summary
@@ -283,7 +285,7 @@ class Soak:
     def weight(self, candidate):
         """Prefers actions that have not completed yet, so that a short run covers most of them."""
         factor = 5 if self.faults.keys() & candidate.meets else 1
-        return factor * candidate.weight + (0 if self.completed[candidate.name] else 4)
+        return factor * candidate.weight + (0 if self.completed[candidate.name] else self.preference)
 
     def choose(self, faults):
         possible = [a for a in self.actions if (faults or not a.fault) and a.when(self)]
@@ -334,8 +336,13 @@ class Soak:
                 function(self)
             self.end(*[name for name, fault in self.faults.items() if fault.last_step <= self.steps])
 
-    def run(self, seconds):
-        """Starts no action after `seconds`; the last checkpoint and cleanup follow."""
+    def missed(self):
+        return [action.name for action in self.actions if not self.completed[action.name]]
+
+    def run(self, seconds, every_action=False):
+        """Starts no action after `seconds`; the last checkpoint and cleanup follow.
+
+        With `every_action`, it continues up to half as long again, and prefers the actions that chance has left out."""
         deadline, checkpoints = time.monotonic() + seconds, 0
         self.call_hooks("setup")
         while True:
@@ -343,6 +350,10 @@ class Soak:
             self.checkpoint()
             checkpoints += 1
             over = time.monotonic() >= deadline
+            if over and every_action and self.missed() and self.preference == PREFERENCE:
+                deadline, self.preference = deadline + seconds / 2, OVERTIME_PREFERENCE
+            if self.preference == OVERTIME_PREFERENCE:
+                over = time.monotonic() >= deadline or not self.missed()
             if over or checkpoints % CHECKPOINTS_PER_CLEANUP == 0:
                 self.clean()
             if over:

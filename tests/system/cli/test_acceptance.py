@@ -116,8 +116,9 @@ def test_what_is_refused_and_what_is_skipped(secure, tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("group, text", [("hosts", "checking this"), ("network", "testing 6"), ("data", "of 4 KiB"),
-                                         ("saturation", "filling"), ("drills", "silencing"), ("scrub", "scrubbing")])
+@pytest.mark.parametrize("group, text", [("hosts", "checking this"), ("network", "testing each pair"),
+                                         ("data", "of 4 KiB"), ("saturation", "filling"), ("drills", "silencing"),
+                                         ("scrub", "scrubbing")])
 def test_ctrl_c_leaves_nothing(secure, tmp_path, group, text):
     run = start(secure, tmp_path, *only(group, "scrub"), "--saturation=3600")
     until(run, text)

@@ -495,6 +495,7 @@ static void look_at_pool(struct repair *r, const Pb__Pool *pool)
 		p->balance_ns = r->now + BALANCE_MS * SVC_MS;
 		balance_pool(r, rows);
 		progress_look(r->svc, &p->work[SVC_REBALANCE], r->off);
+		p->surveyed_ns = r->now;
 	}
 	p->stuck = r->stuck;
 	p->no_extra = r->no_extra;
@@ -511,6 +512,7 @@ static void forget_work(struct mdm_service *svc, const Pb__Pool *pool)
 
 	p->stuck = p->no_extra = p->waits = p->resting = p->roles_off = 0;
 	p->was_degraded = false;
+	p->surveyed_ns = svc_now(svc);
 	for (unsigned i = 0; i < SVC_WORKS; i++)
 		progress_look(svc, &p->work[i], 0);
 }

@@ -326,6 +326,7 @@ struct svc_pool {
 	bool evening;		      /* copies have begun to move, and it was told */
 	struct mdm_place_row *target; /* valid if planned; for devices_hash */
 	uint64_t planned_ns, roles_ns, balance_ns;
+	uint64_t surveyed_ns; /* when work[SVC_REBALANCE].left was last counted */
 	uint32_t pgs;
 	int level;	     /* of the fill warning */
 	uint64_t level_ns;   /* when the pool was last near that level */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Built-in drills and their reports. */
 #include "drill_desk.h"
+#include "mdm/core/control/control.h"
 
 static void a_surplus_replica_is_no_redundancy(void **state)
 {
@@ -340,6 +341,44 @@ static void abort_after_the_rebuild(void)
 	pass_until(STATE(PASSED), 10);
 	pass(10000);
 	assert_true(is_lent());
+}
+
+/* The target of a device drill is up, and counts as lost only because of its back-off. */
+static void empty_a_device_in_back_off(void)
+{
+	Pb__DrillSpec spec = fault_set_spec();
+
+	spec.kind = MDM_DRILL_KIND(DEVICE);
+	spec.target = w.d.c.dev[0];
+	spec.outage_s = 600;
+	w.dead[0] = true; /* its SDS stays up, so it takes the order here */
+	assert_int_equal(start(spec), 0);
+	pass_until(STATE(OUTAGE), 10);
+	svc_dev(w.d.svc, spec.target)->readd_ns = svc_now(w.d.svc) + 3600000 * SVC_MS;
+	repair_look_again(w.d.svc);
+	for (unsigned s = 0; s < 20; s++) {
+		w.token[0] = poll_as(0, desk_servers[0].process)->token;
+		pass(1000);
+	}
+	assert_int_equal(copies_on(&w.d, spec.target, false), 0);
+	w.copying = false;
+}
+
+/* The back-off ends without a change of the map, at any time between two rounds of repairs. */
+static void writes_wait_until_the_moves_back_are_planned(void **state)
+{
+	for (unsigned phase_ms = 0; phase_ms < 500; phase_ms += 20) {
+		empty_a_device_in_back_off();
+		desk_pass(&w.d, phase_ms);
+		assert_int_equal(newest()->state, STATE(OUTAGE));
+		assert_false(ask_work(&w.d, "rebalance").groups_left);
+		assert_int_equal(tell(OP(ABORT)), 0);
+		pass(3000);
+		assert_true(ask_work(&w.d, "rebalance").groups_left);
+		assert_true(is_lent());
+		teardown(state);
+		setup(state);
+	}
 }
 
 static void writes_wait_until_the_replicas_have_moved_back(void **state)
@@ -702,6 +741,7 @@ int main(void)
 		TEST(no_write_waits_for_a_target_that_has_died),
 		TEST(no_write_waits_for_the_rebuild_of_a_real_failure),
 		TEST(writes_wait_until_the_replicas_have_moved_back),
+		TEST(writes_wait_until_the_moves_back_are_planned),
 		TEST(a_new_leader_lends_nothing_for_a_later_rebalance),
 		TEST(no_write_waits_for_a_rebalance_that_is_stuck),
 		TEST(the_fault_ends_before_a_rebuild_that_no_longer_fits),

@@ -8,6 +8,7 @@
 #include "common/base/pb.h"
 #include "common/map/replication/replication.h"
 #include "common/map/thick.h"
+#include "mdm/core/control/control.h"
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/ledger/pg_usage.h"
@@ -155,6 +156,11 @@ static bool is_lent(struct mdm_service *svc, const Pb__Pool *pool, const struct 
 		return true;
 	}
 	p->repaid_ns = p->repaid_ns ?: now;
+	/* An older count of the moves may come from a plan without the target. */
+	if (svc_pool(svc, pool->id)->surveyed_ns <= p->repaid_ns) {
+		repair_look_again(svc);
+		return true;
+	}
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		if (sds->up && sds->domain == pool->domain &&
 		    !svc_heard_since(svc, sds->id, p->repaid_ns))

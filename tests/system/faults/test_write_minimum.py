@@ -349,8 +349,8 @@ def test_the_console(make_cluster):
         page = Page(driver)
 
         def offers(*expected):
-            page.wait(f"the choices {expected}", lambda: expected == tuple(
-                option.text for option in page.all("//select[@name='min_write_replicas']/option")))
+            page.wait(f"the choices {expected}", lambda: list(expected) == driver.execute_script(
+                "return [...document.querySelectorAll('select[name=min_write_replicas] option')].map(o => o.text)"))
         page.sign_in(Api(s.c))
         page.go("Pools", "pool1", "Replicas")
         offers("1 replica", "2 replicas")

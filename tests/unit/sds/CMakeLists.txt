@@ -42,7 +42,7 @@ foreach(part io repair resync)
   target_link_options(test_sds_sealed_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)
 endforeach()
 ashlar_unit_test(test_sds_referral SOURCES referral_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
-foreach(part job_damage outvoted promotion redo redo_forms witness witness_stubs unproven)
+foreach(part job_damage outvoted promotion redo redo_forms witness witness_reads witness_stubs unproven)
   ashlar_unit_test(test_sds_${part} SOURCES ${part}_test.c outage.c sealed_pair.c side.c store_tamper.c
     LIBS ashlar_sds_core ashlar_sds_simdisk)
   target_link_options(test_sds_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)

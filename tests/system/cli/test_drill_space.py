@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A thin volume that outgrows what a drill leaves of its pool, faster than the MDM reacts."""
 import concurrent.futures
+import os
 import subprocess
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from lib import sealing
 from lib.cluster import DevCluster
 from lib.drills import QUICK, reach, verdict
-from lib.env import BIN
+from lib.env import BIN, DEVCLUSTER
 from lib.sealing import MIB, MakeCluster
 from lib.wait import wait_until
 
@@ -16,8 +17,8 @@ CHUNK = sealing.noise(1)
 STORED_MIB = 16
 
 
-def start(make_cluster: MakeCluster, mdms: int = 1) -> DevCluster:
-    c = make_cluster("--mdm", mdms, "--sds", "3", "--device-size", "256MiB", "--pgs", "32")
+def start(make_cluster: MakeCluster, mdms: int = 1, *options: str) -> DevCluster:
+    c = make_cluster("--mdm", mdms, "--sds", "3", "--device-size", "256MiB", "--pgs", "32", *options)
     sealing.unpace(c)
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
     c.ashlar("volume", "create", "thin", "--size", "1GiB")
@@ -54,12 +55,10 @@ def test_writes_wait_for_the_target_of_a_built_in_drill(make_cluster: MakeCluste
     assert "add devices" in wait_until("the pool to be full", 30, lambda: full_reasons(c))[0]
 
 
-@pytest.mark.full
-def test_writes_wait_for_the_start_command(make_cluster: MakeCluster) -> None:
-    c = start(make_cluster)
+def outgrow_with_commands(c: DevCluster, *commands: str) -> None:
     whole_mib = usable_mib(c)
     argv = [f"{BIN}/ashlar", "drill", "run", "sds", "sds1", "--before", "1", "--max-stall", "60", "--outage", "1h",
-            "--size", "8MiB"]
+            "--size", "8MiB", *commands]
     with subprocess.Popen(argv, env=c.env, stdout=subprocess.DEVNULL) as cli:
         try:
             wait_until("the drill to start", 60, lambda: "drill" in c.status() or cli.poll() is not None)
@@ -67,6 +66,21 @@ def test_writes_wait_for_the_start_command(make_cluster: MakeCluster) -> None:
             outgrow(c, whole_mib)
         finally:
             cli.terminate()
+
+
+@pytest.mark.full
+def test_writes_wait_for_the_start_command(make_cluster: MakeCluster) -> None:
+    outgrow_with_commands(start(make_cluster))
+
+
+@pytest.mark.full
+@pytest.mark.skipif(os.geteuid() != 0, reason="creates network namespaces")
+def test_writes_wait_until_the_peers_reach_the_target_again(make_cluster: MakeCluster) -> None:
+    """The MDM hears the target throughout. The partition outlasts the start command, as with a slow switch."""
+    c = start(make_cluster, 1, "--netns")
+    outgrow_with_commands(c, "--no-start-check",
+                          "--stop-command", f"{DEVCLUSTER} isolate --dir {c.dir} sds1 --only-from peers",
+                          "--start-command", f"(sleep 3; {DEVCLUSTER} rejoin --dir {c.dir} sds1) >/dev/null 2>&1 &")
 
 
 @pytest.mark.full

@@ -212,6 +212,19 @@ bool is_lent(void)
 	return svc_pool(w.d.svc, w.d.c.pool)->ledger.share->lent;
 }
 
+int add_thick_volume(const char *name, uint64_t mib)
+{
+	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	add.name = (char *)name;
+	add.pool = w.d.c.pool;
+	add.size = mib << 20;
+	cmd.c_case = PB__COMMAND__C_VOLUME_ADD;
+	cmd.volume_add = &add;
+	return ask_for(cmd);
+}
+
 int setup(void **state)
 {
 	Pb__SdcRegister reg = PB__SDC_REGISTER__INIT;

@@ -49,6 +49,7 @@ void kill_server(unsigned i);
 void change_leader(void);
 bool drill_is_near(void);
 bool is_lent(void);
+int add_thick_volume(const char *name, uint64_t mib);
 int setup(void **state);
 int teardown(void **state);
 

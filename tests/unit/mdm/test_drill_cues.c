@@ -516,6 +516,66 @@ static void writes_wait_for_a_start_command_only_as_long_as_the_drill(void **sta
 	assert_false(is_lent());
 }
 
+static void attend_for(unsigned ms)
+{
+	for (unsigned at = 0; at < ms; at += STEP_MS)
+		attend();
+}
+
+/* The MDM hears the target throughout, so it seems to be back once the start command has run. */
+static void abort_with_the_target_cut_off(void)
+{
+	Pb__DrillSpec spec = cued();
+
+	spec.kind = MDM_DRILL_KIND(SDS);
+	spec.target = w.d.c.sds[0];
+	spec.outage_s = 600;
+	spec.patience_s = 100;
+	inject(spec);
+	for (unsigned i = 1; i < SERVERS; i++)
+		desk_servers[i].unheard = 1;
+	attend_for(90000);
+	assert_int_equal(copies_on(&w.d, w.d.c.dev[0], false), 0);
+	w.copying = false;
+	assert_int_equal(tell(OP(ABORT)), 0);
+	assert_int_equal(tell(OP(RESTORED)), 0);
+}
+
+static void writes_wait_until_the_peers_reach_the_target_again(void **state)
+{
+	abort_with_the_target_cut_off();
+	attend_for(5000);
+	assert_true(is_lent());
+	for (unsigned i = 1; i < SERVERS; i++)
+		desk_servers[i].unheard = 0;
+	attend_for(3000);
+	assert_int_equal(newest()->state, STATE(VERIFYING));
+	assert_true(is_lent());
+	w.copying = true;
+	attend_for(30000);
+	assert_false(is_lent());
+}
+
+static void so_does_a_request_that_needs_its_space(void **state)
+{
+	abort_with_the_target_cut_off();
+	assert_int_equal(add_thick_volume("large", 2550), ASH_E_STATE);
+	SAYS(w.cli, "retry shortly");
+	for (unsigned i = 1; i < SERVERS; i++)
+		desk_servers[i].unheard = 0;
+	w.copying = true;
+	attend_for(30000);
+	assert_int_equal(add_thick_volume("large", 2550), 0);
+}
+
+static void no_write_waits_for_a_target_that_stays_cut_off(void **state)
+{
+	abort_with_the_target_cut_off();
+	attend_for(102000);
+	assert_int_equal(newest()->state, STATE(VERIFYING));
+	assert_false(is_lent());
+}
+
 static void writes_wait_for_the_space_of_a_rebalance_trial(void **state)
 {
 	assert_int_equal(start(rebalance_trial()), 0);
@@ -528,6 +588,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(writes_wait_for_a_start_command_only_as_long_as_the_drill),
+		TEST(writes_wait_until_the_peers_reach_the_target_again),
+		TEST(so_does_a_request_that_needs_its_space),
+		TEST(no_write_waits_for_a_target_that_stays_cut_off),
 		TEST(writes_wait_for_the_space_of_a_rebalance_trial),
 		TEST(the_outage_lasts_until_the_rebuild_is_complete),
 		TEST(a_command_that_stops_nothing_fails_it),

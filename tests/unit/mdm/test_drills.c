@@ -432,19 +432,6 @@ static void no_write_waits_for_the_rebuild_of_a_real_failure(void **state)
 	assert_false(is_lent());
 }
 
-static int add_thick_volume(const char *name, uint64_t mib)
-{
-	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
-	Pb__Command cmd = PB__COMMAND__INIT;
-
-	add.name = (char *)name;
-	add.pool = w.d.c.pool;
-	add.size = mib << 20;
-	cmd.c_case = PB__COMMAND__C_VOLUME_ADD;
-	cmd.volume_add = &add;
-	return ask_for(cmd);
-}
-
 static void a_request_that_needs_the_space_of_the_target_ends_the_fault(void **state)
 {
 	fill(20);

@@ -360,7 +360,8 @@ struct ash_error drill_give_way(struct mdm_service *svc, const Pb__Command *cmd)
 	const Pb__Pool *pool;
 
 	if (!r || r->d->state == STATE(BASELINE) || r->lacked_room || mdm_drill_met_failure(r->d) ||
-	    (r->d->state > STATE(OUTAGE) && all_targets(svc, r, true) && room_known(svc)))
+	    (r->d->state > STATE(OUTAGE) && all_targets(svc, r, true) && room_known(svc) &&
+	     !drill_awaits_space(svc, r, 0)))
 		return ash_error_ok();
 	pool = drill_find_needed_pool(svc, r->d, cmd);
 	if (!pool)
@@ -497,6 +498,8 @@ static void in_recovery(struct mdm_service *svc, struct drill_run *r, bool failu
 	if (drill_phase_now(r)->kind == PHASE(RECOVERED)) {
 		if (ash_drill_since_ms(r->d, PHASE(RECOVERED)) < ASH_DRILL_AFTER_MS &&
 		    !*r->d->abort_reason)
+			return;
+		if (back && drill_awaits_space(svc, r, 0))
 			return;
 	} else if (failure) {
 		if (!back && age_ms < RETURN_SOON_MS)

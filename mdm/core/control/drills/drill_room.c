@@ -324,6 +324,15 @@ static bool expects_target(const struct drill_run *r)
 	       (s->builtin ? DRILL_RETURN_MS : s->patience_s * 1000ull);
 }
 
+bool drill_awaits_space(struct mdm_service *svc, const struct drill_run *r, uint64_t pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if ((!pool || dev->pool == pool) && mdm_drill_hits(r->d, dev) &&
+		    !(mdm_device_usable(svc->st, dev) && ledger_counts_on(svc, dev)))
+			return expects_target(r);
+	return false;
+}
+
 bool drill_has_borrowed(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const struct drill_run *r = drill_current(svc);
@@ -335,11 +344,7 @@ bool drill_has_borrowed(struct mdm_service *svc, const Pb__Pool *pool)
 		       !svc_pool(svc, pool->id)->work[SVC_REBUILD].left;
 	if (r->d->state != MDM_DRILL_STATE(RECOVERING))
 		return r->d->state == MDM_DRILL_STATE(OUTAGE);
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id && mdm_drill_hits(r->d, dev) &&
-		    !(mdm_device_usable(svc->st, dev) && ledger_counts_on(svc, dev)))
-			return expects_target(r);
-	return false;
+	return drill_awaits_space(svc, r, pool->id);
 }
 
 /* Whether @cmd fits with the target, but would be refused or starve thin volumes without it. */

@@ -139,6 +139,11 @@ const Pb__MdmMember *drill_lost_member(struct mdm_service *svc);
 Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool);
 /* A pool that the drill hits, and in which writes lack room or are about to; else NULL. */
 const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const struct drill_run *r);
+/*
+ * After the fault: whether a target in @pool (0: any) is still expected to give its space back. One
+ * that is up counts as lost while its peers do not reach it, or during a long back-off.
+ */
+bool drill_awaits_space(struct mdm_service *svc, const struct drill_run *r, uint64_t pool);
 /* A pool in which @cmd needs the space of the targets; NULL if there is none. */
 const Pb__Pool *drill_find_needed_pool(struct mdm_service *svc, const Pb__Drill *d,
 				       const Pb__Command *cmd);

@@ -358,6 +358,32 @@ static void an_sds_that_was_removed_in_its_turn_is_not_restarted(void **state)
 	rack_close();
 }
 
+static void an_sds_that_was_added_after_the_plan_is_not_restarted(void **state)
+{
+	Pb__CmdRemove remove = PB__CMD_REMOVE__INIT;
+	struct desk_server *s = &desk_servers[3];
+
+	open_hosts(4);
+	remove.kind = PB__KIND__KIND_SDS;
+	remove.id = s->id;
+	remove.force = remove.at_once = true;
+	assert_int_equal(rack_ask(PB__COMMAND__C_REMOVE, &remove), 0);
+	rack_pass(20000);
+	s->alive = true; /* its process waits to be added */
+	report_to_leader(3, mdm_agent_named(ST, "host4"), NULL);
+	s->alive = false;
+	rack.each_step = NULL;
+	assert_int_equal(start(OP(RESTART), "", "host4"), 0);
+	assert_int_equal(ash_operation_step(newest())->role, ROLE(SDS));
+	s->id = rack.d.c.sds[3] = add_sds(&rack.d.c, "sds4", rack.d.c.domain, rack.set[3], s->uuid);
+	assert_int_equal(desk_register(&rack.d, s), 0);
+	s->alive = true;
+	rack.each_step = play_agents;
+	assert_int_equal(run_to_halt(), STATE(SUCCEEDED));
+	assert_string_equal(history, "4a ");
+	rack_close();
+}
+
 static void only_the_operation_ends_its_hold(void **state)
 {
 	open_hosts(3);
@@ -837,6 +863,7 @@ int main(void)
 		cmocka_unit_test(a_long_wait_does_not_use_up_those_minutes),
 		cmocka_unit_test(a_reinstalled_server_is_not_waited_for_in_silence),
 		cmocka_unit_test(an_sds_that_was_removed_in_its_turn_is_not_restarted),
+		cmocka_unit_test(an_sds_that_was_added_after_the_plan_is_not_restarted),
 		cmocka_unit_test(only_the_operation_ends_its_hold),
 		cmocka_unit_test(it_does_not_hold_a_server_for_the_replicas_of_others),
 		cmocka_unit_test(a_daemon_that_dies_unreported_stops_the_operation),

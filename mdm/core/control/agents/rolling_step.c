@@ -186,14 +186,14 @@ static bool takes_hold(const struct step_context *x)
 	return false;
 }
 
-/* Its process may have been added again, as an SDS that is neither held nor in maintenance. */
-static bool sds_was_removed(const struct step_context *x)
+/* The plan has no maintenance for an SDS that was added later, also in place of a removed one. */
+static bool sds_differs_from_plan(const struct step_context *x)
 {
 	for (size_t i = 0; i < x->op->n_steps; i++)
 		if (x->op->steps[i]->kind == ASH_STEP(ENTER_MAINTENANCE) &&
 		    !strcmp(x->op->steps[i]->agent, x->step->agent))
 			return !mdm_sds(x->st, x->op->steps[i]->object);
-	return false;
+	return mdm_agent_object(x->st, x->agent, ROLE(SDS));
 }
 
 /* A failure since the hold was taken may have made the daemon necessary. */
@@ -224,8 +224,8 @@ struct step_verdict rolling_restart(const struct step_context *x)
 	Pb__MdmChange transfer = PB__MDM_CHANGE__INIT;
 	struct step_verdict v;
 
-	if (x->step->role == ROLE(SDS) && sds_was_removed(x))
-		return VERDICT(SKIP, "the SDS was removed");
+	if (x->step->role == ROLE(SDS) && sds_differs_from_plan(x))
+		return VERDICT(SKIP, "the SDS was removed or added after the operation began");
 	if (!inventory)
 		return await_agent(x);
 	if (!s || !s->running)

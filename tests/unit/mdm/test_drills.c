@@ -409,6 +409,33 @@ static void a_new_leader_lends_nothing_for_a_later_rebalance(void **state)
 	assert_false(is_lent());
 }
 
+/* A cold pool is one, and no round of repairs plans moves for it. */
+static void a_pool_without_volumes_gets_its_space_back(void **state)
+{
+	uint64_t pool = add_pool(&w.d.c, "pool2", w.d.c.domain, GROUPS);
+	uint64_t dev = add_device(&w.d.c, w.d.c.sds[0], pool, 900);
+
+	assert_int_equal(desk_open_device(&w.d, &desk_servers[0], dev, 1), 0);
+	begin_outage(fault_set_spec());
+	assert_true(svc_pool(w.d.svc, pool)->ledger.share->lent);
+	assert_int_equal(tell(OP(ABORT)), 0);
+	pass(1000);
+	assert_int_equal(desk_open_device(&w.d, &desk_servers[0], dev, 2), 0);
+	pass(2000);
+	assert_false(svc_pool(w.d.svc, pool)->ledger.share->lent);
+}
+
+static void no_write_waits_for_moves_that_cannot_be_planned(void **state)
+{
+	abort_after_the_rebuild();
+	for (unsigned i = 0; i < SERVERS; i++)
+		if (mdm_sds(w.d.c.st, w.d.c.sds[i])->fault_set != w.set[1])
+			kill_server(i);
+	pass(70000);
+	assert_false(svc_pool(w.d.svc, w.d.c.pool)->planned);
+	assert_false(is_lent());
+}
+
 static void no_write_waits_for_a_rebalance_that_is_stuck(void **state)
 {
 	abort_after_the_rebuild();
@@ -730,6 +757,8 @@ int main(void)
 		TEST(writes_wait_until_the_replicas_have_moved_back),
 		TEST(writes_wait_until_the_moves_back_are_planned),
 		TEST(a_new_leader_lends_nothing_for_a_later_rebalance),
+		TEST(a_pool_without_volumes_gets_its_space_back),
+		TEST(no_write_waits_for_moves_that_cannot_be_planned),
 		TEST(no_write_waits_for_a_rebalance_that_is_stuck),
 		TEST(the_fault_ends_before_a_rebuild_that_no_longer_fits),
 		TEST(a_request_that_needs_the_space_of_the_target_ends_the_fault),

@@ -107,6 +107,23 @@ static void nor_does_it_when_its_checksum_is_lost(void **state)
 	expect(p->y, 1, 0, 'a');
 }
 
+/* The witness has no region left that could be dirty. */
+static void nor_does_it_become_a_discard_that_has_freed_the_chunk(void **state)
+{
+	struct pair *p = *state;
+	struct sds_chunk_info info;
+
+	settle_the_chunk(p);
+	side_store(p->y, (struct sds_store_op){.kind = SDS_STORE_DISCARD,
+					       .node = NODE,
+					       .blocks = ASH_CHUNK_BLOCKS});
+	assert_false(sds_store_lookup(p->y->dev.store, NODE, CHUNK, &info));
+	outage(p, false);
+	pair_expect(p, "aaa.");
+	lose_checksum(p->x, 1);
+	pair_expect(p, "aaa.");
+}
+
 static void a_block_that_nobody_has_read_may_become_a_write_in_flight(void **state)
 {
 	write_in_flight_on_the_witness(*state);
@@ -223,6 +240,7 @@ int main(int argc, char **argv)
 		TEST(a_first_write_that_was_read_is_not_dropped_when_it_is_corrupted),
 		TEST(a_block_that_was_read_does_not_become_a_write_in_flight),
 		TEST(nor_does_it_when_its_checksum_is_lost),
+		TEST(nor_does_it_become_a_discard_that_has_freed_the_chunk),
 		TEST(a_block_that_nobody_has_read_may_become_a_write_in_flight),
 		TEST(a_settled_block_that_was_read_is_repaired_without_its_checksum),
 		TEST(reads_of_settled_chunks_leave_room_for_the_others),

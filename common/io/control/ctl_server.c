@@ -215,7 +215,7 @@ struct ash_ctl_server *ash_ctl_server_new(struct ev_loop *loop, const struct ash
 					  struct ash_error *ret_err)
 {
 	struct ash_ctl_server *srv;
-	int fd = ash_sock_listen(at, NULL, ret_err);
+	int fd = ash_sock_listen_control(at, ret_err);
 
 	if (fd < 0)
 		return NULL;

@@ -16,6 +16,7 @@
 #define SPARE_FDS_PART 8
 #define SPARE_FDS_MIN 32
 #define ABSENT_MAX 2
+#define CONTROL_MSS 1220 /* fits 1,280 bytes, the least MTU of IPv6 */
 
 /* Written only before threads start. */
 static uint8_t absent[ABSENT_MAX][16];
@@ -188,6 +189,16 @@ static int listen_at(const struct ash_endpoint *at, bool anyway, uint16_t *ret_p
 int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct ash_error *ret_err)
 {
 	return listen_at(at, ash_sock_may_be_absent(at), ret_port, ret_err);
+}
+
+int ash_sock_listen_control(const struct ash_endpoint *at, struct ash_error *ret_err)
+{
+	int fd = ash_sock_listen(at, NULL, ret_err);
+	int mss = CONTROL_MSS;
+
+	if (fd >= 0 && !ash_endpoint_is_loopback(at))
+		setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &mss, sizeof(mss));
+	return fd;
 }
 
 int ash_sock_listen_absent(const struct ash_endpoint *at, struct ash_error *ret_err)

@@ -50,6 +50,11 @@ bool ash_sock_may_be_absent(const struct ash_endpoint *at);
 int ash_sock_listen(const struct ash_endpoint *at, uint16_t *ret_port, struct ash_error *ret_err);
 /* The same at an IP address that this host need not have yet. */
 int ash_sock_listen_absent(const struct ash_endpoint *at, struct ash_error *ret_err);
+/*
+ * Like ash_sock_listen(), but both ends of its connections send small segments. Reports of an MTU
+ * mismatch, and the maps that route around it, must pass the switch port that drops large packets.
+ */
+int ash_sock_listen_control(const struct ash_endpoint *at, struct ash_error *ret_err);
 
 /*
  * The same for a UNIX socket, which the caller unlinks at the end. Replaces the socket of a server

@@ -50,7 +50,7 @@ struct raft_listener *raft_listener_open(struct mdm_raft *r, const char *address
 	struct ash_endpoint at;
 	int fd = ash_endpoint_parse_numeric(address, 0, &at, ret_err)
 			 ? -1
-			 : ash_sock_listen(&at, NULL, ret_err);
+			 : ash_sock_listen_control(&at, ret_err);
 
 	if (fd < 0)
 		return NULL;

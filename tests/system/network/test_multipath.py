@@ -110,6 +110,24 @@ def test_mtu_mismatch_on_only_network(make_cluster, servers, depth, record_prope
     wait_until("the warning to clear", 20, lambda: not blamed(cluster, "PATH_MTU_MISMATCH"))
 
 
+def test_control_traffic_passes_an_mtu_mismatch(make_cluster):
+    """The Raft entry of a failover, and the maps, are larger than the switch ports' MTU."""
+    cluster = make_cluster("--netns", "--mdm", "3", "--sds", "2", "--device-size", "1GiB", "--pgs", "1024")
+    prefix = enable_jumbo_frames(cluster, 1).removesuffix("sds1")
+    cluster.control("kill", "mdm")
+    for name, node in cluster.data()["nodes"].items():
+        if node["kind"] == "mdm":
+            ip("link", "set", prefix + name, "mtu", "1500")
+    cluster.control("start", "mdm")
+    cluster.wait_in_sync()
+    cluster.volume("v", "64MiB")
+    load = Load(cluster, "v", 1, bs="8k")
+    cluster.control("kill", "sds1")
+    load.progress("I/O after the failover")
+    load.progress("I/O to continue")
+    load.end()
+
+
 @pytest.mark.full
 def test_mtu_mismatch_on_one_of_two_networks(make_cluster, record_property):
     cluster = make_cluster("--netns", "--networks", "2", "--mdm", "1", "--sds", "3", *SMALL)

@@ -78,9 +78,16 @@ def test_writes_wait_for_the_start_command(make_cluster: MakeCluster) -> None:
 def test_writes_wait_until_the_peers_reach_the_target_again(make_cluster: MakeCluster) -> None:
     """The MDM hears the target throughout. The partition outlasts the start command, as with a slow switch."""
     c = start(make_cluster, 1, "--netns")
-    outgrow_with_commands(c, "--no-start-check",
-                          "--stop-command", f"{DEVCLUSTER} isolate --dir {c.dir} sds1 --only-from peers",
-                          "--start-command", f"(sleep 3; {DEVCLUSTER} rejoin --dir {c.dir} sds1) >/dev/null 2>&1 &")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(outgrow_with_commands, c, "--no-start-check", "--start-command", "true",
+                             "--stop-command", f"{DEVCLUSTER} isolate --dir {c.dir} sds1 --only-from peers")
+        wait_until("the drill to start", 60, lambda: "drill" in c.status() or writer.done())
+        reach(c, "recovered")
+        c.roll_call()
+        assert c.ashlar("drill", "show")["state"] == "recovering"
+        assert not writer.done(), writer.exception()
+        c.control("rejoin", "sds1")
+        writer.result()
 
 
 @pytest.mark.full

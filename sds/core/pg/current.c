@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "sds/core/pg/pg.h"
+#include "sds/core/store/evidence.h"
 #include "sds/core/store/regions.h"
 
 /*
@@ -61,17 +62,24 @@ void current_note_read(struct sds_pg *pg, struct sds_block_run run)
 	}
 }
 
-static bool has_overflowed(const struct sds_pg *pg, enum sds_block_history what)
+/*
+ * Whether a read of the block may be missing from the full record. Only reads of verified blocks
+ * can be, so that excludes a block which has had no checksum since the device was opened.
+ */
+static bool may_be_unrecorded(const struct sds_pg *pg, enum sds_block_history what,
+			      enum block_condition own, struct sds_block_run block)
 {
-	return pg->witnesses.overflowed & 1U << what;
+	if (!(pg->witnesses.overflowed & 1U << what))
+		return false;
+	return !(own & (BLOCK_UNVERIFIED | BLOCK_UNREADABLE)) || pg->dev->state != DEV_OPEN ||
+	       sds_store_has_lost_checksums(pg->dev->store, block.node, block.chunk);
 }
 
-/* An unverified block is noted even after an overflow. */
 static bool may_be_served(const struct sds_pg *pg, enum block_condition own,
 			  struct sds_block_run block)
 {
 	return witness_noted(pg, WITNESS_BLOCK_SERVED, block) ||
-	       (has_overflowed(pg, WITNESS_BLOCK_SERVED) && own != BLOCK_UNVERIFIED &&
+	       (may_be_unrecorded(pg, WITNESS_BLOCK_SERVED, own, block) &&
 		ash_regions_have(regions_in_doubt(pg, block), block.first));
 }
 
@@ -83,13 +91,10 @@ static bool may_be_served(const struct sds_pg *pg, enum block_condition own,
 static bool may_contradict_read(const struct sds_pg *pg, const struct block_case *c,
 				struct other_replica other, struct sds_block_run block)
 {
-	bool was_read = witness_noted(pg, WITNESS_BLOCK_READ, block);
-
-	if (c->facts & FACT_EQUAL)
+	if ((c->facts & FACT_EQUAL) || (c->own != BLOCK_CORRUPT && !other.is_dirty))
 		return false;
-	if (c->own == BLOCK_CORRUPT)
-		return was_read || has_overflowed(pg, WITNESS_BLOCK_READ);
-	return was_read && other.is_dirty;
+	return witness_noted(pg, WITNESS_BLOCK_READ, block) ||
+	       may_be_unrecorded(pg, WITNESS_BLOCK_READ, c->own, block);
 }
 
 /* Neither version of the block has been written or served since the outage. */

@@ -29,6 +29,8 @@ void sds_store_note_checksummed(struct sds_store *store, uint64_t map_version);
  */
 uint32_t sds_store_checksum_before_crash(const struct sds_store *store, uint64_t node,
 					 uint64_t chunk, unsigned block, uint64_t left_gen);
+/* Whether a block of the chunk that is unverified now can have been verified since the open. */
+bool sds_store_has_lost_checksums(const struct sds_store *store, uint64_t node, uint64_t chunk);
 
 /* Whether this open found no table digest, so that its stubs and zero marks are unproven. */
 bool sds_store_was_audited(const struct sds_store *store);
@@ -38,6 +40,7 @@ bool sds_store_was_clean(const struct sds_store *store);
 /* Within the store. */
 void sds_evidence_note_hot(struct sds_store *s, uint32_t ext); /* before it is distrusted */
 void sds_evidence_note_mismatch(struct sds_store *s, uint32_t ext, unsigned block, uint32_t crc);
+void sds_evidence_note_page(struct sds_store *s, uint32_t ext, bool is_valid); /* on the disk */
 void sds_evidence_forget(struct sds_store *s, uint32_t ext);
 /* Return: @op waits for the chunk's stamp or checksums, and begins again. */
 bool sds_evidence_is_awaited(struct sds_store *s, struct sds_store_op *op, uint32_t ext);

@@ -200,6 +200,7 @@ void sds_change_forget(struct sds_store *s, uint32_t ext)
 	sds_al_drop(s, ext);
 	sds_page_drop(s, ext);
 	sds_evidence_forget(s, ext);
+	e->page_was_valid = e->page_lost = false;
 	if (e->e.flags & SDS_EXT_UNSETTLED)
 		s->stats.unsettled--;
 	e->e.flags &= SDS_EXT_RETIRED;

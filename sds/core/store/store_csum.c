@@ -242,6 +242,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 	}
 	if (current)
 		sds_corrupt_merge(page, &c);
+	sds_evidence_note_page(s, page->ext, current);
 	sds_sums_merge(s, page, ours ? c.seq : 0);
 	ASH_ASSERT_SLOW((ours && !is_outdated(e, least, &c)) ||
 			!memcmp(known, page->known, sizeof(known)));

@@ -160,3 +160,18 @@ uint32_t sds_store_checksum_before_crash(const struct sds_store *s, uint64_t nod
 
 	return stamp_end && stamp_end <= left_gen ? (uint32_t)get(s, ext, block) : 0;
 }
+
+void sds_evidence_note_page(struct sds_store *s, uint32_t ext, bool is_valid)
+{
+	struct sds_ext *e = &s->ext[ext];
+
+	e->page_lost |= e->page_was_valid && !is_valid;
+	e->page_was_valid |= is_valid;
+}
+
+bool sds_store_has_lost_checksums(const struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	uint32_t ext = sds_index_find(s, node, chunk);
+
+	return ext != SDS_NONE && s->ext[ext].page_lost;
+}

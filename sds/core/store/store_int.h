@@ -97,7 +97,10 @@ struct sds_ext {
 	 */
 	bool stays : 1;
 	bool has_newer : 1; /* see sds_sheaf_visit() */
-	uint8_t overwrites; /* of a small chunk */
+	/* Since the open: its checksum page has been valid on the disk; and it was lost after that.
+	 */
+	bool page_was_valid : 1, page_lost : 1;
+	uint8_t overwrites : 6; /* of a small chunk */
 };
 
 /* ------------------------------------------------------------ journal */

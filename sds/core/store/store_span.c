@@ -238,6 +238,7 @@ static void page_refused(struct sds_store *s, uint32_t ext, int result)
 		return;
 	s->ext[ext].e.distrust = s->label.label.incarnation + 1;
 	s->ext[ext].e.intact = 0;
+	s->ext[ext].page_lost = true;
 	sds_evidence_forget(s, ext);
 	sds_table_dirty(s, ext);
 }
@@ -255,6 +256,8 @@ static void page_written(struct sds_store *s, struct sds_page *page, uint64_t se
 	if (result) {
 		page_refused(s, page->ext, result);
 		sds_corrupt_note_refusal(page);
+	} else {
+		sds_evidence_note_page(s, page->ext, true);
 	}
 	sds_al_page_written(s, page, seq);
 	/* A request to write it was ignored meanwhile, or a barrier may be waiting for it. */

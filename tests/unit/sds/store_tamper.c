@@ -58,6 +58,27 @@ void tamper_change_checksum(struct sds_store *store, struct sds_block_id id)
 	page_of(store, id)->crc[id.block] ^= 1;
 }
 
+void tamper_write_page(struct sds_store *store, struct sds_block_id id)
+{
+	sds_page_write(store, page_of(store, id));
+	sds_kick(store);
+}
+
+bool tamper_is_writing_page(const struct sds_store *store, struct sds_block_id id)
+{
+	return page_of(store, id)->writing || !ash_list_empty(&page_of(store, id)->write_queue);
+}
+
+void tamper_drop_page(struct sds_store *store, struct sds_block_id id)
+{
+	sds_page_drop(store, page_of(store, id)->ext);
+}
+
+uint64_t tamper_page_offset(const struct sds_store *store, struct sds_block_id id)
+{
+	return sds_csum_offset(store, sds_index_find(store, id.node, id.chunk));
+}
+
 void tamper_set_audited(struct sds_store *store, bool was_clean)
 {
 	store->audited = true;

@@ -208,6 +208,87 @@ static void too_many_reads_do_not_expose_an_unverified_block(void **state)
 	pair_expect(p, "aaa.");
 }
 
+static void read_without_a_record(struct pair *p, const char *blocks)
+{
+	size_t bitmaps = p->x->s.witness_bitmaps;
+
+	p->x->s.witness_bitmaps = 1U << 20;
+	pair_expect(p, blocks);
+	p->x->s.witness_bitmaps = bitmaps;
+}
+
+static void write_the_page(struct pair *p)
+{
+	tamper_write_page(p->x->dev.store, block_id(0));
+	while (tamper_is_writing_page(p->x->dev.store, block_id(0)))
+		assert_true(simworld_step(&p->x->w));
+}
+
+static void lose_the_page(struct pair *p)
+{
+	fill(p->x, 'x');
+	simdisk_poke(p->x->disk, tamper_page_offset(p->x->dev.store, block_id(0)), p->x->data);
+	tamper_drop_page(p->x->dev.store, block_id(0));
+}
+
+static void an_unrecorded_read_outlasts_its_checksum_page(void **state)
+{
+	struct pair *p = *state;
+
+	write_in_flight_on_the_witness(p);
+	write_the_page(p);
+	read_without_a_record(p, "aaa.");
+	lose_the_page(p);
+	pair_expect(p, "aaa.");
+	resync(p);
+	expect(p->y, 1, 0, 'a');
+}
+
+static void so_does_one_of_a_dirty_region(void **state)
+{
+	struct pair *p = *state;
+
+	write_in_flight(p);
+	write_the_page(p);
+	read_without_a_record(p, "aba.");
+	lose_the_page(p);
+	pair_expect(p, "aba.");
+}
+
+static int refuse_the_page(void *arg, const struct ash_disk_op *op)
+{
+	const struct side *x = arg;
+	bool hits = op->kind == ASH_DISK_WRITE &&
+		    op->offset == tamper_page_offset(x->dev.store, block_id(0));
+
+	return hits ? -EIO : 0;
+}
+
+static void an_unrecorded_read_outlasts_a_page_that_the_disk_refuses(void **state)
+{
+	struct pair *p = *state;
+
+	write_in_flight(p);
+	read_without_a_record(p, "aba.");
+	simdisk_set_fault(p->x->disk, refuse_the_page, p->x);
+	write_the_page(p);
+	lose_the_page(p);
+	pair_expect(p, "aba.");
+}
+
+/* The crash has torn the page, so no read of the chunk can be missing from the record. */
+static void too_many_reads_do_not_expose_a_chunk_without_a_page(void **state)
+{
+	struct pair *p = *state;
+
+	write_in_flight(p);
+	read_without_a_record(p, "a");
+	put_block(p->x, 1, 'x');
+	simdisk_medium_error(p->x->disk, tamper_offset(p->x->dev.store, block_id(2)));
+	lose_the_page(p);
+	pair_expect(p, "aaa.");
+}
+
 static void a_block_that_was_read_above_a_snapshot_does_not_revert(void **state)
 {
 	struct pair *p = *state;
@@ -247,6 +328,10 @@ int main(int argc, char **argv)
 		TEST(a_refused_repair_exempts_only_its_own_block_from_being_served),
 		TEST(too_many_reads_cost_no_witness_and_revert_nothing),
 		TEST(too_many_reads_do_not_expose_an_unverified_block),
+		TEST(an_unrecorded_read_outlasts_its_checksum_page),
+		TEST(so_does_one_of_a_dirty_region),
+		TEST(an_unrecorded_read_outlasts_a_page_that_the_disk_refuses),
+		TEST(too_many_reads_do_not_expose_a_chunk_without_a_page),
 		TEST(a_block_that_was_read_above_a_snapshot_does_not_revert),
 		TEST(a_write_in_flight_that_nobody_has_read_may_revert),
 	};

@@ -495,7 +495,8 @@ static void look_at_pool(struct repair *r, const Pb__Pool *pool)
 		p->balance_ns = r->now + BALANCE_MS * SVC_MS;
 		balance_pool(r, rows);
 		progress_look(r->svc, &p->work[SVC_REBALANCE], r->off);
-		p->surveyed_ns = r->now;
+		if (r->n < REPAIR_BATCH_MAX)
+			p->surveyed_ns = r->now;
 	}
 	p->stuck = r->stuck;
 	p->no_extra = r->no_extra;

@@ -197,6 +197,22 @@ struct ledger_purge {
 	uint64_t report_serial; /* of the barrier whose reports show the result; 0: none yet */
 };
 
+/* Of the space that a drill has taken. A pool has the highest state that a device gives it. */
+enum loan_state {
+	LOAN_NONE,
+	LOAN_RETURNED,	/* it ends once that is confirmed */
+	LOAN_DEGRADED,	/* nothing is missing, but the moves back may not be planned yet */
+	LOAN_RETURNING, /* a device is crowded, or in back-off */
+	LOAN_SUSPENDED, /* a real loss has made the pool smaller */
+	LOAN_BORROWED,	/* the drill has its target */
+};
+
+struct ledger_loan {
+	enum loan_state state;
+	uint64_t since_ns; /* of the state; in LOAN_RETURNING, of the last progress */
+	uint64_t copied_bytes;
+};
+
 /* Mostly as of the last update. */
 struct ledger_pool {
 	Pb__PoolShare *share;
@@ -207,6 +223,7 @@ struct ledger_pool {
 	uint64_t withheld;	   /* the most thick space that a device's barrier may keep free */
 	bool renews_barrier;
 	struct ledger_purge purge;
+	struct ledger_loan loan;
 	uint64_t assumed; /* charged in addition, during ledger_fits() */
 	uint64_t capacity, reserved, free;
 	uint64_t incoming;  /* the part of @reserved that an older SDS cannot derive from the map */
@@ -215,8 +232,6 @@ struct ledger_pool {
 	uint64_t remainders;	  /* of their sizes, for ash_thick_margin() */
 	uint64_t committed;	  /* @unwritten and the data */
 	uint64_t widened_version; /* of the map that raised @data_shards; 0: all is recoded */
-	uint64_t repaid_ns;	  /* when a drill had given its space back; 0: not yet */
-	uint64_t moved_bytes, moved_ns; /* that its work has copied, as of its last progress */
 	uint32_t data_shards;
 	uint32_t short_pgs; /* with fewer replicas that hold data than the pool wants */
 	bool has_data, has_thick, overcommitted, spent_told;
@@ -326,7 +341,7 @@ struct svc_pool {
 	bool evening;		      /* copies have begun to move, and it was told */
 	struct mdm_place_row *target; /* valid if planned; for devices_hash */
 	uint64_t planned_ns, roles_ns, balance_ns;
-	uint64_t surveyed_ns; /* when work[SVC_REBALANCE].left was last counted */
+	uint64_t surveyed_ns; /* when work[SVC_REBALANCE].left was last counted in full */
 	uint32_t pgs;
 	int level;	     /* of the fill warning */
 	uint64_t level_ns;   /* when the pool was last near that level */

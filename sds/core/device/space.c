@@ -143,7 +143,6 @@ void space_report(struct sds_dev *dev, Pb__DeviceStats *stats, bool listed)
 
 	stats->kept = MAX(free_extents(dev) - room, sds_store_floor(dev->store, SDS_SPACE_THIN)) *
 		      ASH_CHUNK_BYTES;
-	stats->lent = dev->space.share && dev->space.share->lent;
 	pb__usage_report__init(report);
 	accounts_report(dev, report, listed);
 	report->barrier = listed && report->version ? dev->space.barrier : 0;

@@ -182,13 +182,6 @@ void desk_run(struct desk *d)
 	allow_edits(d);
 }
 
-static void take_reply(struct desk_server *s, const Pb__HeartbeatReply *reply)
-{
-	s->challenge = reply->challenge;
-	if (reply->registered && !reply->incoming_unknown)
-		s->stats.lent = reply->n_shares && reply->shares[0]->lent;
-}
-
 static void heartbeat(struct desk *d, struct desk_server *s)
 {
 	Pb__Request req = PB__REQUEST__INIT;
@@ -232,7 +225,7 @@ static void heartbeat(struct desk *d, struct desk_server *s)
 	mdm_service_request(d->svc, s->c->s, &req);
 	s->asked = s->c->reply->heartbeat && s->c->reply->heartbeat->count_clients;
 	if (s->c->reply->heartbeat && !s->replies_late)
-		take_reply(s, s->c->reply->heartbeat);
+		s->challenge = s->c->reply->heartbeat->challenge;
 	desk_run(d);
 }
 

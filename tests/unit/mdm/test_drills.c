@@ -2,6 +2,7 @@
 /* Built-in drills and their reports. */
 #include "drill_desk.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/ledger/ledger.h"
 
 static void a_surplus_replica_is_no_redundancy(void **state)
 {
@@ -459,6 +460,83 @@ static void no_write_waits_for_the_rebuild_of_a_real_failure(void **state)
 	assert_false(is_lent());
 }
 
+static void restart_server(unsigned i)
+{
+	const Pb__Device *dev = mdm_device(w.d.c.st, w.d.c.dev[i]);
+
+	w.dead[i] = false;
+	desk_servers[i].process += 100;
+	desk_hang_up(desk_servers[i].c);
+	desk_servers[i].c = NULL;
+	assert_int_equal(desk_register(&w.d, &desk_servers[i]), 0);
+	assert_int_equal(desk_open_device(&w.d, &desk_servers[i], dev->id, dev->incarnation + 1),
+			 0);
+}
+
+/* The servers start within the grace period, or after it. */
+static void writes_still_wait_after_a_power_cut(void **state)
+{
+	for (unsigned off_s = 10; off_s <= 100; off_s += 90) {
+		abort_after_the_rebuild();
+		for (unsigned i = 0; i < SERVERS; i++)
+			kill_server(i);
+		change_leader();
+		pass(off_s * 1000);
+		for (unsigned i = 0; i < SERVERS; i++)
+			restart_server(i);
+		pass(10000);
+		assert_true(is_lent());
+		w.copying = true;
+		pass(60000);
+		assert_false(is_lent());
+		assert_int_equal(mdm_drills(w.d.c.st)->n_lent_pools, 0);
+		teardown(state);
+		setup(state);
+	}
+}
+
+/* Its back-off exceeds the grace period, so it counts as lost although it is up. */
+static void writes_wait_for_a_target_that_is_accused_afterwards(void **state)
+{
+	abort_after_the_rebuild();
+	svc_dev(w.d.svc, w.d.c.dev[0])->readd_ns = svc_now(w.d.svc) + 128000 * SVC_MS;
+	pass(50000);
+	assert_false(ledger_counts_on(w.d.svc, mdm_device(w.d.c.st, w.d.c.dev[0])));
+	assert_true(is_lent());
+	pass(10000);
+	assert_false(is_lent());
+}
+
+static void writes_wait_again_once_a_stuck_rebalance_goes_on(void **state)
+{
+	abort_after_the_rebuild();
+	pass(70000);
+	assert_false(is_lent());
+	desk_servers[1].stats.rebalance_bytes += 1 << 20;
+	pass(2000);
+	assert_true(is_lent());
+}
+
+static void only_the_leader_of_an_upgraded_cluster_records_a_loan(void **state)
+{
+	Pb__CmdDrill c = PB__CMD_DRILL__INIT;
+	uint32_t level = w.d.c.st->system->level;
+
+	w.d.c.st->system->level = ash_gate_level_of(ASH_GATE_REHEARSALS) - 1;
+	abort_after_the_rebuild();
+	assert_int_equal(mdm_drills(w.d.c.st)->n_lent_pools, 0);
+	c.op = OP(SCHEDULE_DELETE);
+	c.lent_pools = &w.d.c.pool;
+	c.n_lent_pools = 1;
+	assert_int_equal(ask(&c), ASH_E_INVALID);
+	SAYS(w.cli, "only the MDM");
+	w.d.c.st->system->level = level;
+	pass(1000);
+	assert_int_equal(mdm_drills(w.d.c.st)->n_lent_pools, 1);
+	assert_int_not_equal(tell(OP(LOANS)), 0);
+	assert_int_equal(mdm_drills(w.d.c.st)->n_lent_pools, 1);
+}
+
 static void a_request_that_needs_the_space_of_the_target_ends_the_fault(void **state)
 {
 	fill(20);
@@ -754,6 +832,10 @@ int main(void)
 		TEST(a_write_that_waits_in_another_pool_ends_the_fault),
 		TEST(no_write_waits_for_a_target_that_has_died),
 		TEST(no_write_waits_for_the_rebuild_of_a_real_failure),
+		TEST(writes_still_wait_after_a_power_cut),
+		TEST(writes_wait_for_a_target_that_is_accused_afterwards),
+		TEST(writes_wait_again_once_a_stuck_rebalance_goes_on),
+		TEST(only_the_leader_of_an_upgraded_cluster_records_a_loan),
 		TEST(writes_wait_until_the_replicas_have_moved_back),
 		TEST(writes_wait_until_the_moves_back_are_planned),
 		TEST(a_new_leader_lends_nothing_for_a_later_rebalance),

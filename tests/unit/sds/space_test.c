@@ -318,31 +318,6 @@ static void a_write_waits_for_lent_space_through_an_election(void **state)
 	side_free(x);
 }
 
-static bool reports_lent(struct side *x)
-{
-	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT;
-
-	space_report(&x->dev, &stats, false);
-	ash_pb_free(stats.usage);
-	return stats.lent;
-}
-
-static void a_new_leader_learns_that_the_share_is_lent(void **state)
-{
-	Pb__HeartbeatReply first = PB__HEARTBEAT_REPLY__INIT;
-	Pb__PoolShare share = share_of_mib(20);
-	struct side *x = side_with_data();
-
-	hear(x, share);
-	assert_false(reports_lent(x));
-	share.lent = true;
-	hear(x, share);
-	first.registered = first.incoming_unknown = true;
-	share_update(&x->s, &first);
-	assert_true(reports_lent(x));
-	side_free(x);
-}
-
 static uint64_t free_extents(struct side *x)
 {
 	struct sds_store_stats st;
@@ -458,7 +433,6 @@ int main(void)
 		cmocka_unit_test(without_a_share_the_spare_stays_free),
 		cmocka_unit_test(a_barrier_holds_until_the_promise_replaces_it),
 		cmocka_unit_test(a_write_waits_for_lent_space_through_an_election),
-		cmocka_unit_test(a_new_leader_learns_that_the_share_is_lent),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(queued_writes_of_a_rebuild_leave_the_thick_space),
 		cmocka_unit_test(a_new_replica_leaves_the_seal_reserve_if_not_all_replicas_fit),

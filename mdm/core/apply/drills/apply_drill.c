@@ -10,6 +10,7 @@
 #include "mdm/core/apply/agents/servers.h"
 #include "mdm/core/apply/drills/drills.h"
 #include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/state/gate.h"
 
 #define STATE MDM_DRILL_STATE
 #define OP MDM_DRILL_OP
@@ -148,8 +149,12 @@ static struct ash_error drill_check(const struct mdm_state *st, const void *body
 {
 	const Pb__CmdDrill *c = body;
 
-	if ((unsigned)c->op > OP(SKIP))
+	if ((unsigned)c->op > OP(LOANS))
 		return ash_error_make(ASH_E_INVALID, "unknown drill operation %d", (int)c->op);
+	if (c->op == OP(LOANS))
+		return mdm_gate_require(st, ASH_GATE_REHEARSALS, "recording a loan");
+	if (c->n_lent_pools)
+		return ash_error_invalid("lent_pools", "only the MDM records loans");
 	if (is_about_schedule(c->op))
 		return mdm_check_drill_schedule(st, c);
 	return c->op == OP(START) ? check_start(st, c) : check_running(st, c);
@@ -422,6 +427,17 @@ static void finish(struct mdm_state *st, Pb__Drill *d, const Pb__CmdDrill *c)
 	advance(st, d, STATE(PASSED));
 }
 
+static void record_loans(struct mdm_state *st, const Pb__CmdDrill *c)
+{
+	Pb__Drills *all = mdm_drills_touch(st);
+
+	free(all->lent_pools);
+	all->n_lent_pools = c->n_lent_pools;
+	all->lent_pools = ash_xcalloc(c->n_lent_pools + 1, sizeof(*all->lent_pools));
+	for (size_t i = 0; i < c->n_lent_pools; i++)
+		all->lent_pools[i] = c->lent_pools[i];
+}
+
 static void drill_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdDrill *c = body;
@@ -429,6 +445,10 @@ static void drill_apply(struct mdm_state *st, const void *body, struct mdm_resul
 
 	if (is_about_schedule(c->op)) {
 		mdm_apply_drill_schedule(st, c);
+		return;
+	}
+	if (c->op == OP(LOANS)) {
+		record_loans(st, c);
 		return;
 	}
 	res->id = c->op == OP(START) ? start(st, c) : d->id;

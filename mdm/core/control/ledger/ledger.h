@@ -17,9 +17,8 @@ struct svc_ledger {
 	uint64_t update_ns;			/* the next */
 	uint64_t layout_version, thick_version; /* pg_usage.c: of the maps that it last followed */
 	bool totals_are_current;
-	bool stale;	/* an admitted command was applied since the last update */
-	bool known;	/* all SDSs have reported to this leader */
-	bool took_over; /* the shares have been updated since then */
+	bool stale; /* an admitted command was applied since the last update */
+	bool known; /* all SDSs have reported to this leader */
 };
 
 CONTROLLER_STATE(ledger, svc_ledger)
@@ -193,6 +192,13 @@ void ledger_note_move(struct mdm_service *svc, const Pb__Pool *table, struct svc
 /* The caller frees the arrays @reply->incoming and @reply->shares. */
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Heartbeat *beat,
 		     Pb__HeartbeatReply *reply);
+
+/* ---------------------------------------------------------------- ledger_loan.c */
+
+/* Return: whether writes without room are to wait. @pg_bytes: the pool's limit per replica. */
+bool ledger_follow_loan(struct mdm_service *svc, const Pb__Pool *pool, uint64_t pg_bytes);
+/* Replicates which pools have a loan. */
+void ledger_record_loans(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ledger_barrier.c */
 

@@ -18,7 +18,6 @@
 #include "mdm/core/state/sums.h"
 
 #define UPDATE_MS 250
-#define STUCK_MS 60000 /* without a copied byte, after which no write waits for a rebalance */
 
 uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pgs, uint64_t claim)
 {
@@ -88,86 +87,6 @@ static uint64_t inbound_growth(const struct mdm_state *st, const Pb__PoolShare *
 	return all > free ? inbound : 0;
 }
 
-/*
- * Whether a device has more replicas than it could hold once they have filled their shares. Without
- * a spare, even a balanced pool has one too many on some devices, so that needs a pending move.
- */
-static bool is_crowded(struct mdm_service *svc, const Pb__Pool *pool, uint64_t pg_bytes)
-{
-	uint64_t uneven_bytes = svc_pool(svc, pool->id)->work[SVC_REBALANCE].left ? 0 : pg_bytes;
-
-	groups_count(svc);
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		const struct svc_dev *d = svc_dev(svc, dev->id);
-		uint64_t pgs =
-			d->ledger.pgs[ASH_REPLICA_IN_SYNC] + d->ledger.pgs[ASH_REPLICA_BUILDING];
-
-		if (dev->pool == pool->id && mdm_device_usable(svc->st, dev) &&
-		    pgs * pg_bytes + d->stats.stray_bytes >
-			    dev->capacity / 100 * (100 - ASH_MOVING_PCT) + uneven_bytes)
-			return true;
-	}
-	return false;
-}
-
-/* The replicas that a drill has had rebuilt take the others' space until they have moved back. */
-static bool is_moving_back(struct mdm_service *svc, const Pb__Pool *pool,
-			   const struct ledger_limits *l, uint64_t now)
-{
-	const struct svc_work *work = svc_pool(svc, pool->id)->work;
-	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-	uint64_t bytes = work[SVC_REBUILD].bytes + work[SVC_REBALANCE].bytes;
-
-	if (!p->moved_ns || bytes > p->moved_bytes)
-		p->moved_ns = now;
-	p->moved_bytes = bytes;
-	return (work[SVC_REBUILD].left || work[SVC_REBALANCE].left) && !l->lost_replicas &&
-	       now < p->moved_ns + STUCK_MS * SVC_MS && is_crowded(svc, pool, l->pg_bytes);
-}
-
-/* The SDSs keep the previous leader's shares until all of them have reported to this one. */
-static bool is_lent_by_predecessor(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	if (ledger_of(svc)->took_over)
-		return false;
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id && svc_dev(svc, dev->id)->stats.lent)
-			return true;
-	return false;
-}
-
-/*
- * Writes wait for the space that a drill has taken. Afterwards, a primary must not fail a write
- * that a secondary has refused under the smaller share.
- */
-static bool is_lent(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
-		    uint64_t now)
-{
-	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-
-	if (drill_has_borrowed(svc, pool)) {
-		p->repaid_ns = p->moved_ns = 0;
-		return true;
-	}
-	if (!(p->share && p->share->lent) && !is_lent_by_predecessor(svc, pool))
-		return false;
-	if (!ledger_of(svc)->known || is_moving_back(svc, pool, l, now)) {
-		p->repaid_ns = 0;
-		return true;
-	}
-	p->repaid_ns = p->repaid_ns ?: now;
-	/* An older count of the moves may come from a plan without the target. */
-	if (svc_pool(svc, pool->id)->surveyed_ns <= p->repaid_ns) {
-		repair_look_again(svc);
-		return true;
-	}
-	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
-		if (sds->up && sds->domain == pool->domain &&
-		    !svc_heard_since(svc, sds->id, p->repaid_ns))
-			return true;
-	return false;
-}
-
 static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
 {
 	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
@@ -179,7 +98,7 @@ static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 	share->pool = pool->id;
 	a = ledger_account_if(svc, pool, &(struct ledger_what_if){0}, share);
 	count_devices(svc, share);
-	share->lent = is_lent(svc, pool, &a.limits, now);
+	share->lent = ledger_follow_loan(svc, pool, a.limits.pg_bytes);
 	p->share = share;
 	p->has_data = ledger_has_data(svc->st, pool);
 	p->capacity = share->capacity;
@@ -209,7 +128,6 @@ void ledger_update(struct mdm_service *svc)
 		if (!pool->table)
 			update_pool(svc, pool, svc_now(svc));
 	ledger_of(svc)->stale = false;
-	ledger_of(svc)->took_over = ledger_of(svc)->known;
 }
 
 void ledger_tick(struct mdm_service *svc, uint64_t now)
@@ -218,6 +136,7 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 		return;
 	ledger_of(svc)->update_ns = now + UPDATE_MS * SVC_MS;
 	ledger_update(svc);
+	ledger_record_loans(svc);
 	ledger_follow_spares(svc);
 	ledger_follow_cancellations(svc);
 }

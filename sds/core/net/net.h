@@ -44,6 +44,8 @@ struct sds_link {
 	uint64_t heard_ns;
 	uint64_t sent,
 		received; /* the highest sds_preq.number, and that which the peer has shown */
+	uint32_t unanswered; /* requests on this connection, with the cancelled ones */
+	uint64_t owed_ns;    /* since when there are any */
 	struct ash_conn *conn;
 	uint16_t path;
 	uint64_t session;    /* of HELLO */

@@ -125,6 +125,8 @@ static void preq_transmit(struct sds_link *on, struct sds_preq *preq)
 	preq->in_transport = true;
 	preq->number = ++on->sent;
 	preq->sent_ns = sds_now(s);
+	if (!on->unanswered++)
+		on->owed_ns = preq->sent_ns;
 	preq->sent_real = ash_running_to_real(&s->port->clock, preq->sent_ns);
 	preq->msg = (struct ash_msg){
 		.h = {.path = on->path, .tag = preq->tag, .place_version = sds_place_version(s)},
@@ -350,6 +352,7 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 		if (link != &link->peer->ctl)
 			ash_monitor_carried(&link->peer->monitor, &link->use, conn);
 		notice = !msg->h.tag && msg->h.op == ASH_OP_FLUSH;
+		link->unanswered -= !notice && link->unanswered;
 		preq = preq_of_tag(link, notice ? msg->h.offset : msg->h.tag);
 		if (preq)
 			link->received = MAX(link->received, preq->number);
@@ -420,6 +423,7 @@ static void on_down(struct ash_conn *conn, int reason)
 	if (link->state == LINK_UP)
 		lease_note_connection(s);
 	link->conn = NULL;
+	link->unanswered = 0;
 	link->state = LINK_BACKOFF;
 	link->failures++;
 	if (!link->queue)
@@ -554,25 +558,36 @@ void peer_refresh(struct sds *s)
 		ash_monitor_update(&p->monitor, NULL);
 }
 
+/*
+ * Cancelled requests count too. They leave the transport in retransmission backoff, which would
+ * make the first requests after a partition time out.
+ */
+static bool is_stuck(const struct sds_link *link, uint64_t now)
+{
+	uint64_t limit_ns = dev_deadline_ns(link->peer->s) + SEC;
+
+	if (link->state != LINK_UP)
+		return false;
+	if (ash_list_empty(&link->inflight))
+		return link->unanswered && now > MAX(link->owed_ns, link->heard_ns) + limit_ns;
+	return link == &link->peer->data && now > link_idle_since(link) + limit_ns;
+}
+
 void peer_tick(struct sds *s, uint64_t now)
 {
-	uint64_t limit = dev_deadline_ns(s);
-
 	if (s->peers_stale) {
 		s->peers_stale = false;
 		s->net_events->mark_shared(s);
 	}
 	/* A connection on which nothing moves: a new one, and what it holds comes back. */
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
-		struct sds_link *link = &p->data;
-
 		for (unsigned i = 0; i < PEER_LINKS; i++)
 			progress_credit_unread(peer_link(p, i), now);
 		paths_check_stall(p, now);
 		encryption_tick(&p->relay, now);
-		if (link->state == LINK_UP && !ash_list_empty(&link->inflight) &&
-		    now > link_idle_since(link) + limit + SEC)
-			link_close(link);
+		for (unsigned i = 0; i < PEER_LINKS; i++)
+			if (is_stuck(peer_link(p, i), now))
+				link_close(peer_link(p, i));
 	}
 }
 

@@ -4,6 +4,7 @@ all is in sync again afterwards. How long the longest I/O took, by kind of fault
 
 ASHLAR_TEST_LONG=1 takes ten turns of each kind and thirty random ones more (about 40 minutes)."""
 import json
+import pathlib
 import random
 import time
 
@@ -144,3 +145,26 @@ def test_of_two_servers_the_one_stays_that_clients_reach(make_cluster, record_pr
 @pytest.mark.long
 def test_random_faults(net, seed, record_property):
     suffer(net, random.Random(seed).choice(list(KINDS)), seed, record_property)
+
+
+@pytest.mark.full
+def test_no_write_times_out_after_a_partition_has_healed(make_cluster):
+    """The writes in flight at the cut are cancelled, and TCP would retransmit them only 5 s after the partition."""
+    def count_accusations():
+        return pathlib.Path(c.dir, "mdm1", "log").read_text(encoding="utf-8").count("event=device_accused")
+    c = make_cluster("--mdm", "1", "--sds", "3", "--netns", "--device-size", "1GiB", "--pgs", "64")
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
+    c.volume("faults", "128MiB")
+    load = Load(c, "faults", 1)
+    try:
+        load.progress("I/O to begin")
+        c.control("isolate", "sds1", "--only-from", "peers")
+        goes_on(load.proc, 7.5)
+        accusations = count_accusations()
+        c.control("rejoin", "sds1")
+        wait_until("replicas to return", 90, lambda: all(d["copies"] for d in c.ashlar("device", "list")["devices"]))
+        c.wait_balanced()
+        load.end()
+        assert count_accusations() == accusations > 0
+    finally:
+        load.kill()

@@ -58,6 +58,8 @@ ashlar_unit_test(test_mdm_rehearsals SOURCES test_rehearsals.c drill_desk.c move
   LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_drill_cues SOURCES test_drill_cues.c drill_desk.c moves.c desk.c cmd.c
   LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_drill_loans SOURCES test_drill_loans.c drill_desk.c moves.c desk.c cmd.c
+  LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_drill_schedules SOURCES test_drill_schedules.c drill_desk.c moves.c desk.c cmd.c
   LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_rolling SOURCES test_rolling.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)

@@ -193,6 +193,19 @@ void kill_server(unsigned i)
 	desk_servers[i].alive = false;
 }
 
+void restart_server(unsigned i)
+{
+	const Pb__Device *dev = mdm_device(w.d.c.st, w.d.c.dev[i]);
+
+	w.dead[i] = false;
+	desk_servers[i].process += 100;
+	desk_hang_up(desk_servers[i].c);
+	desk_servers[i].c = NULL;
+	assert_int_equal(desk_register(&w.d, &desk_servers[i]), 0);
+	assert_int_equal(desk_open_device(&w.d, &desk_servers[i], dev->id, dev->incarnation + 1),
+			 0);
+}
+
 void change_leader(void)
 {
 	mdm_service_role(w.d.svc, false, NULL);
@@ -210,6 +223,23 @@ bool drill_is_near(void)
 bool is_lent(void)
 {
 	return svc_pool(w.d.svc, w.d.c.pool)->ledger.share->lent;
+}
+
+void abort_after_the_rebuild(void)
+{
+	Pb__DrillSpec spec = fault_set_spec();
+
+	spec.outage_s = 600;
+	begin_outage(spec);
+	while (!ash_drill_phase(newest(), PHASE(REBUILT))) {
+		assert_int_equal(newest()->state, STATE(OUTAGE));
+		pass(1000);
+	}
+	w.copying = false;
+	assert_int_equal(tell(OP(ABORT)), 0);
+	pass_until(STATE(PASSED), 10);
+	pass(10000);
+	assert_true(is_lent());
 }
 
 int add_thick_volume(const char *name, uint64_t mib)

@@ -46,9 +46,12 @@ void begin_outage(Pb__DrillSpec spec);
 const Pb__Event *event(const char *code);
 void assert_says(const char *text, const char *part);
 void kill_server(unsigned i);
+void restart_server(unsigned i);
 void change_leader(void);
 bool drill_is_near(void);
 bool is_lent(void);
+/* The drill ends with all replicas on the other devices, and none has moved back yet. */
+void abort_after_the_rebuild(void);
 int add_thick_volume(const char *name, uint64_t mib);
 int setup(void **state);
 int teardown(void **state);

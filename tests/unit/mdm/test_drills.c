@@ -326,24 +326,6 @@ static void no_write_waits_for_a_target_that_has_died(void **state)
 	assert_false(is_lent());
 }
 
-/* The drill ends with all replicas on the other devices, and none has moved back yet. */
-static void abort_after_the_rebuild(void)
-{
-	Pb__DrillSpec spec = fault_set_spec();
-
-	spec.outage_s = 600;
-	begin_outage(spec);
-	while (!ash_drill_phase(newest(), PHASE(REBUILT))) {
-		assert_int_equal(newest()->state, STATE(OUTAGE));
-		pass(1000);
-	}
-	w.copying = false;
-	assert_int_equal(tell(OP(ABORT)), 0);
-	pass_until(STATE(PASSED), 10);
-	pass(10000);
-	assert_true(is_lent());
-}
-
 /* The target of a device drill is up, and counts as lost only because of its back-off. */
 static void empty_a_device_in_back_off(void)
 {
@@ -458,19 +440,6 @@ static void no_write_waits_for_the_rebuild_of_a_real_failure(void **state)
 		pass(10000);
 	}
 	assert_false(is_lent());
-}
-
-static void restart_server(unsigned i)
-{
-	const Pb__Device *dev = mdm_device(w.d.c.st, w.d.c.dev[i]);
-
-	w.dead[i] = false;
-	desk_servers[i].process += 100;
-	desk_hang_up(desk_servers[i].c);
-	desk_servers[i].c = NULL;
-	assert_int_equal(desk_register(&w.d, &desk_servers[i]), 0);
-	assert_int_equal(desk_open_device(&w.d, &desk_servers[i], dev->id, dev->incarnation + 1),
-			 0);
 }
 
 /* The servers start within the grace period, or after it. */

@@ -26,6 +26,11 @@ static void conn_close(struct ash_conn *conn)
 	ash_container_of(conn, struct rig_caller, conn)->closed = true;
 }
 
+static uint64_t conn_arrived(struct ash_conn *conn)
+{
+	return 0;
+}
+
 static void conn_encrypt(struct ash_conn *conn, const uint8_t key[ASH_TLS_KEY_BYTES],
 			 unsigned flags)
 {
@@ -65,6 +70,7 @@ void rig_init(struct auth_rig *rig)
 {
 	static const struct ash_net_ops ops = {.send = conn_send,
 					       .close = conn_close,
+					       .arrived = conn_arrived,
 					       .encrypt = conn_encrypt,
 					       .connect = net_connect,
 					       .msg_alloc = msg_alloc,

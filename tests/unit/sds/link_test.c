@@ -105,6 +105,22 @@ static void a_progress_notice_only_defers_the_end(void **state)
 	assert_true(is_closed_after(60 * SEC));
 }
 
+/* On the others, each request's owner enforces its deadline. */
+static void a_waiting_request_ends_only_the_replication_connection(void **state)
+{
+	for (unsigned i = 0; i < PEER_LINKS; i++) {
+		struct sds_link *link = peer_link(peer, i);
+
+		open_connection(link);
+		preq_send(link, &request);
+		assert_int_equal(is_closed_after(dev_deadline_ns(rig.s) + 2 * SEC),
+				 link == &peer->data);
+		preq_cancel(&request);
+		link_close(link);
+		rig.dialled.conn.events->on_down(&rig.dialled.conn, 0);
+	}
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -113,6 +129,7 @@ int main(void)
 		TEST(a_cancelled_request_without_a_reply_ends_its_connection),
 		TEST(a_late_reply_keeps_the_connection),
 		TEST(a_progress_notice_only_defers_the_end),
+		TEST(a_waiting_request_ends_only_the_replication_connection),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

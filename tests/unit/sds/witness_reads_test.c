@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "sds/core/store/evidence.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/outage.h"
 #include "tests/unit/sds/store_tamper.h"
@@ -289,6 +290,26 @@ static void too_many_reads_do_not_expose_a_chunk_without_a_page(void **state)
 	pair_expect(p, "aaa.");
 }
 
+static void a_lost_page_is_forgotten_with_its_chunk(void **state)
+{
+	struct pair *p = *state;
+	struct sds_store *store = p->x->dev.store;
+	uint64_t offset = tamper_page_offset(store, block_id(0));
+	unsigned tries = 0;
+
+	write_the_page(p);
+	lose_the_page(p);
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_READ, .node = NODE, .blocks = 1});
+	assert_true(sds_store_has_lost_checksums(store, NODE, CHUNK));
+	do {
+		assert_true(tries++ < 1000);
+		side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_DROP, .node = NODE});
+		side_store(p->x, (struct sds_store_op){
+					 .kind = SDS_STORE_WRITE, .node = NODE, .blocks = 3});
+	} while (tamper_page_offset(store, block_id(0)) != offset);
+	assert_false(sds_store_has_lost_checksums(store, NODE, CHUNK));
+}
+
 static void a_block_that_was_read_above_a_snapshot_does_not_revert(void **state)
 {
 	struct pair *p = *state;
@@ -332,6 +353,7 @@ int main(int argc, char **argv)
 		TEST(so_does_one_of_a_dirty_region),
 		TEST(an_unrecorded_read_outlasts_a_page_that_the_disk_refuses),
 		TEST(too_many_reads_do_not_expose_a_chunk_without_a_page),
+		TEST(a_lost_page_is_forgotten_with_its_chunk),
 		TEST(a_block_that_was_read_above_a_snapshot_does_not_revert),
 		TEST(a_write_in_flight_that_nobody_has_read_may_revert),
 	};

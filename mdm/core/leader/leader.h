@@ -202,7 +202,7 @@ enum loan_state {
 	LOAN_NONE,
 	LOAN_RETURNED,	/* it ends once that is confirmed */
 	LOAN_DEGRADED,	/* nothing is missing, but the moves back may not be planned yet */
-	LOAN_RETURNING, /* a device is crowded, or in back-off */
+	LOAN_RETURNING, /* a device is crowded, in back-off, or empty and restarting */
 	LOAN_SUSPENDED, /* a real loss has made the pool smaller */
 	LOAN_BORROWED,	/* the drill has its target */
 };

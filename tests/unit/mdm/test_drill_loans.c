@@ -32,6 +32,33 @@ static void no_write_waits_for_a_target_that_stays_partitioned(void **state)
 	assert_true(is_lent());
 }
 
+/* No replica has moved back yet. The pool shrinks without it, so no device looks crowded. */
+static void writes_wait_through_a_restart_of_the_empty_target(void **state)
+{
+	abort_after_the_rebuild();
+	kill_server(0);
+	kill_server(3);
+	pass(10000);
+	assert_true(is_lent());
+	restart_server(0);
+	restart_server(3);
+	pass(10000);
+	assert_true(is_lent());
+	w.copying = true;
+	pass(30000);
+	assert_false(is_lent());
+}
+
+static void the_loan_ends_when_the_empty_target_stays_away(void **state)
+{
+	abort_after_the_rebuild();
+	kill_server(0);
+	kill_server(3);
+	pass_while_copying_slowly(70);
+	assert_false(is_lent());
+	assert_int_equal(mdm_drills(w.d.c.st)->n_lent_pools, 0);
+}
+
 /* One loan can end and another begin between two records. */
 static void a_record_that_names_another_pool_is_replaced(void **state)
 {
@@ -80,6 +107,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(no_write_waits_for_a_target_that_stays_partitioned),
+		TEST(writes_wait_through_a_restart_of_the_empty_target),
+		TEST(the_loan_ends_when_the_empty_target_stays_away),
 		TEST(a_record_that_names_another_pool_is_replaced),
 		TEST(a_round_of_repairs_with_a_full_batch_counts_no_moves),
 	};

@@ -10,6 +10,7 @@
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/drills/drills.h"
 #include "mdm/core/state/gate.h"
 
@@ -33,12 +34,21 @@ static bool is_crowded(struct mdm_service *svc, const Pb__Pool *pool, const Pb__
 		       dev->capacity / 100 * (100 - ASH_MOVING_PCT) + uneven_bytes;
 }
 
+static bool is_expected_back(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev)
+{
+	const struct repair r = {.svc = svc, .now = svc_now(svc), .pool = pool};
+
+	return dev->state != PB__DEVICE_STATE__DEVICE_ADDING && !mdm_is_away(svc->st, dev->id) &&
+	       !rebuild_lost(&r, dev->id);
+}
+
 static enum loan_state state_of_device(struct mdm_service *svc, const Pb__Pool *pool,
 				       const Pb__Device *dev, uint64_t pg_bytes)
 {
 	if (!mdm_device_usable(svc->st, dev)) {
+		/* The pool shrinks without an empty device, so no other one looks crowded. */
 		if (!groups_naming(svc, dev->id))
-			return LOAN_RETURNED;
+			return is_expected_back(svc, pool, dev) ? LOAN_RETURNING : LOAN_RETURNED;
 		return ledger_counts_on(svc, dev) ? LOAN_DEGRADED : LOAN_SUSPENDED;
 	}
 	if (ledger_counts_on(svc, dev))

@@ -43,7 +43,7 @@ struct sds_link {
 	struct ash_path_use use;
 	uint64_t heard_ns;
 	uint64_t sent,
-		received; /* the highest sds_preq.number, and that which the peer has shown */
+		received;    /* the highest sds_preq.number, and that which the peer has shown */
 	uint32_t unanswered; /* requests on this connection, with the cancelled ones */
 	uint64_t owed_ns;    /* since when there are any */
 	struct ash_conn *conn;

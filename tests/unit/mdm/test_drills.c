@@ -544,6 +544,10 @@ static void a_filling_pool_aborts_a_drill_with_commands_unless_it_was_forced(voi
 		assert_int_equal(newest()->state, STATE(OUTAGE));
 		assert_int_equal(!strstr(newest()->abort_reason, "nearly full"), forced);
 		assert_int_equal(is_lent(), !forced);
+		change_leader();
+		pass(2000);
+		assert_int_equal(!strstr(newest()->abort_reason, "nearly full"), forced);
+		assert_int_equal(is_lent(), !forced);
 		assert_int_equal(tell(OP(FINISH)), 0);
 	}
 }

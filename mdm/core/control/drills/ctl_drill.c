@@ -14,6 +14,7 @@
 #include "mdm/core/control/drills/drills.h"
 #include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/control/sideline.h"
+#include "mdm/core/state/gate.h"
 
 #define STATE MDM_DRILL_STATE
 #define PHASE MDM_DRILL_PHASE
@@ -55,6 +56,7 @@ static struct drill_run *run_load(struct mdm_service *svc, const Pb__Drill *stor
 	r->loaded = svc_real_now(svc);
 	r->changed_version = svc->st->version;
 	r->inherited = stored->n_phases;
+	r->lacked_room = stored->lacked_room;
 	r->target = ash_xcalloc(stored->n_targets + 1, sizeof(*r->target));
 	drill_measure_begin(r);
 	return r;
@@ -284,6 +286,7 @@ void drill_begin_fault(struct mdm_service *svc, struct drill_run *r)
 	drill_phase_begin(r, PHASE(FAILOVER));
 	r->lacked_room =
 		!r->d->spec->builtin && room_known(svc) && drill_check_room(svc, r->d).code;
+	r->d->lacked_room = r->lacked_room && mdm_gate_enabled(svc->st, ASH_GATE_REHEARSALS);
 	if (ash_drill_rehearses_loss(r->d->spec))
 		rehearsal_begin(svc, r);
 	if (r->d->n_targets && !ash_drill_rebalances(r->d->spec))

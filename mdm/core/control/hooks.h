@@ -57,6 +57,9 @@ struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Dri
 struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
 /* Whether a drill has taken devices of @pool, and gives them back if writes need them. */
 bool drill_has_borrowed(struct mdm_service *svc, const Pb__Pool *pool);
+/* The replicated record of the pools for which ledger_has_loan() holds. */
+void drill_record_loans(struct mdm_service *svc);
+bool drill_loan_is_recorded(const struct mdm_state *st, uint64_t pool);
 /* Reports. They do nothing while no drill runs. */
 void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report);
 void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,

@@ -197,8 +197,7 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Hear
 
 /* Return: whether writes without room are to wait. @pg_bytes: the pool's limit per replica. */
 bool ledger_follow_loan(struct mdm_service *svc, const Pb__Pool *pool, uint64_t pg_bytes);
-/* Replicates which pools have a loan. */
-void ledger_record_loans(struct mdm_service *svc);
+bool ledger_has_loan(struct mdm_service *svc, const Pb__Pool *pool);
 
 /* ---------------------------------------------------------------- ledger_barrier.c */
 

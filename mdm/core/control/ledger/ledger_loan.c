@@ -4,15 +4,10 @@
  * loan is replicated, and ends on evidence of the return alone. Whether writes without room wait
  * for it (pb.PoolShare.lent) follows from its state. See "Lent space" in docs/internals/drills.md.
  */
-#include <stdlib.h>
-
-#include "common/base/clean.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/hooks.h"
 #include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/state/drills/drills.h"
-#include "mdm/core/state/gate.h"
 
 #define STUCK_MS 60000 /* without a copied byte, after which no write waits for a rebalance */
 
@@ -60,21 +55,11 @@ static enum loan_state state_of_device(struct mdm_service *svc, const Pb__Pool *
 		       : LOAN_SUSPENDED;
 }
 
-static bool is_recorded(const struct mdm_state *st, uint64_t pool)
-{
-	const Pb__Drills *all = mdm_drills(st);
-
-	for (size_t i = 0; i < all->n_lent_pools; i++)
-		if (all->lent_pools[i] == pool)
-			return true;
-	return false;
-}
-
-static bool is_open(struct mdm_service *svc, const Pb__Pool *pool)
+bool ledger_has_loan(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 
-	return p->share ? p->loan.state != LOAN_NONE : is_recorded(svc->st, pool->id);
+	return p->share ? p->loan.state != LOAN_NONE : drill_loan_is_recorded(svc->st, pool->id);
 }
 
 static enum loan_state state_of_pool(struct mdm_service *svc, const Pb__Pool *pool,
@@ -85,7 +70,7 @@ static enum loan_state state_of_pool(struct mdm_service *svc, const Pb__Pool *po
 
 	if (drill_has_borrowed(svc, pool))
 		return LOAN_BORROWED;
-	if (!is_open(svc, pool))
+	if (!ledger_has_loan(svc, pool))
 		return LOAN_NONE;
 	if (!ledger_of(svc)->known)
 		return LOAN_RETURNING;
@@ -137,29 +122,4 @@ bool ledger_follow_loan(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 	if (state == LOAN_RETURNED)
 		loan->state = LOAN_NONE;
 	return false;
-}
-
-void ledger_record_loans(struct mdm_service *svc)
-{
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdDrill c = PB__CMD_DRILL__INIT;
-	bool differs = false;
-
-	if (!mdm_gate_enabled(svc->st, ASH_GATE_REHEARSALS) ||
-	    !proposer_is_ready(svc, PROPOSER_LOANS, svc_now(svc)))
-		return;
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		if (pool->table || !is_open(svc, pool))
-			continue;
-		c.lent_pools =
-			ash_xrealloc(c.lent_pools, (c.n_lent_pools + 1) * sizeof(*c.lent_pools));
-		c.lent_pools[c.n_lent_pools++] = pool->id;
-		differs |= !is_recorded(svc->st, pool->id);
-	}
-	c.op = MDM_DRILL_OP(LOANS);
-	cmd.c_case = PB__COMMAND__C_DRILL;
-	cmd.drill = &c;
-	if (differs || c.n_lent_pools != mdm_drills(svc->st)->n_lent_pools)
-		proposer_submit(svc, PROPOSER_LOANS, &cmd, NULL, NULL);
-	free(c.lent_pools);
 }

@@ -136,7 +136,7 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 		return;
 	ledger_of(svc)->update_ns = now + UPDATE_MS * SVC_MS;
 	ledger_update(svc);
-	ledger_record_loans(svc);
+	drill_record_loans(svc);
 	ledger_follow_spares(svc);
 	ledger_follow_cancellations(svc);
 }

@@ -98,13 +98,14 @@ class Minimums(unittest.TestCase):
     def test_a_sequential_writer_through_the_loss_of_a_fault_set(self):
         """Its limit equals its minimum, so it cannot make up for a delay. Last replicas leave it slightly short.
 
-        The bounds lie a little below the manual's figures."""
+        The IOPS vary by 2% with the seed, so their bounds apply to a mean, and lie a little below it."""
         timeline = (WRITER, measure("steady", 3), FAULT_SET, measure("grace", 7), measure("rebuild", 6))
-        without, got = run(LARGE, *timeline), run(f"{LARGE} --guest-min 500", *timeline)
+        runs = [run(f"{LARGE} --guest-min 500 --seed {seed}", *timeline) for seed in (1, 2, 3)]
+        without, got = run(LARGE, *timeline), runs[0]
         self.assertGreater(got["rebuild", None]["sent_mib"], 0.85 * without["rebuild", None]["sent_mib"])
         for mark, iops, kept in ("steady", 495, 0.9), ("grace", 475, 0.88), ("rebuild", 475, 0.9):
             with self.subTest(mark):
-                self.assertGreaterEqual(got[mark, "writer"]["iops"], iops)
+                self.assertGreaterEqual(sum(r[mark, "writer"]["iops"] for r in runs) / len(runs), iops)
                 self.assertGreaterEqual(got[mark, "others"]["iops"], kept * without[mark, "others"]["iops"])
 
     def test_unmarked_requests_do_not_hold_up_the_marked_ones(self):
